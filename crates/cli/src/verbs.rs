@@ -18,14 +18,6 @@ use anyhow::{Context, Result};
 use conclave_client::Client;
 
 use crate::flags::{ClientFlags, RoomCommand, RoomsCommand};
-
-/// Returns a random request id. With it, the gateway can repeat a write whose outcome it does not know, such as when a host
-/// is killed.
-fn new_request_id() -> Result<String> {
-    let mut id = [0; 16];
-    getrandom::fill(&mut id)?;
-    Ok(id.iter().map(|byte| format!("{byte:02x}")).collect())
-}
 pub use failure::explain;
 
 /// Runs `conclave rooms …`.
@@ -46,5 +38,5 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
 
 async fn connect(flags: &ClientFlags) -> Result<Client> {
     let token = flags.token.as_deref().context("no token: give --token or set CONCLAVE_TOKEN")?;
-    Ok(Client::connect(&flags.address, token).await?)
+    Ok(Client::connect(&flags.address, token).await?.with_request_ids())
 }

@@ -31,6 +31,7 @@ pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 pub struct Client {
     channel: Channel,
     authorization: MetadataValue<Ascii>,
+    gives_request_ids: bool,
 }
 
 impl Client {
@@ -59,7 +60,22 @@ impl Client {
         let channel = network.connect(&endpoint).await;
         let channel = channel
             .map_err(|error| ClientError::new(Code::Unavailable, None, format!("{address}: {}", chain(&error))))?;
-        Ok(Client { channel, authorization })
+        Ok(Client { channel, authorization, gives_request_ids: false })
+    }
+
+    /// Returns this client with a random `request_id` for each unary write that has none. With it, the gateway repeats a
+    /// write whose outcome it does not know, for instance because a host was killed.
+    #[must_use]
+    pub fn with_request_ids(self) -> Client {
+        Client { gives_request_ids: true, ..self }
+    }
+
+    fn identify(&self, request_id: &mut String) {
+        let mut random = [0; 16];
+        // A write without an id is as good as before, so a lack of random bytes does not refuse it.
+        if self.gives_request_ids && request_id.is_empty() && getrandom::fill(&mut random).is_ok() {
+            *request_id = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        }
     }
 
     pub(crate) fn channel(&self) -> Channel {
@@ -110,9 +126,37 @@ macro_rules! calls {
 
 calls! {
     sessions.get_limits(GetLimitsRequest) -> GetLimitsResponse;
-    rooms.create_room(CreateRoomRequest) -> CreateRoomResponse;
     rooms.get_room(GetRoomRequest) -> GetRoomResponse;
     rooms.list_rooms(ListRoomsRequest) -> ListRoomsResponse;
+    queues.list_items(ListItemsRequest) -> ListItemsResponse;
+    queues.get_queue_stats(GetQueueStatsRequest) -> GetQueueStatsResponse;
+    queues.get_queue(GetQueueRequest) -> GetQueueResponse;
+    queues.list_queues(ListQueuesRequest) -> ListQueuesResponse;
+    documents.describe_document(DescribeDocumentRequest) -> DescribeDocumentResponse;
+    documents.list_document_versions(ListDocumentVersionsRequest) -> ListDocumentVersionsResponse;
+    documents.diff_document(DiffDocumentRequest) -> DiffDocumentResponse;
+    documents.list_documents(ListDocumentsRequest) -> ListDocumentsResponse;
+    documents.send_awareness(SendAwarenessRequest) -> SendAwarenessResponse;
+    messages.send_ephemeral(SendEphemeralRequest) -> SendEphemeralResponse;
+    participants.attach_participant(AttachParticipantRequest) -> AttachParticipantResponse;
+    participants.detach_participant(DetachParticipantRequest) -> DetachParticipantResponse;
+    participants.list_participants(ListParticipantsRequest) -> ListParticipantsResponse;
+}
+
+/// One method for each call that takes a `request_id`.
+macro_rules! writes {
+    ($($service:ident.$method:ident($request:ty) -> $response:ty;)*) => {
+        impl Client {
+            $(pub async fn $method(&self, mut request: $request) -> Result<$response, ClientError> {
+                self.identify(&mut request.request_id);
+                Ok(self.$service().$method(self.request(request)).await?.into_inner())
+            })*
+        }
+    };
+}
+
+writes! {
+    rooms.create_room(CreateRoomRequest) -> CreateRoomResponse;
     rooms.update_room(UpdateRoomRequest) -> UpdateRoomResponse;
     rooms.delete_room(DeleteRoomRequest) -> DeleteRoomResponse;
     queues.send_items(SendItemsRequest) -> SendItemsResponse;
@@ -126,28 +170,15 @@ calls! {
     queues.cancel_items(CancelItemsRequest) -> CancelItemsResponse;
     queues.move_items(MoveItemsRequest) -> MoveItemsResponse;
     queues.purge_items(PurgeItemsRequest) -> PurgeItemsResponse;
-    queues.list_items(ListItemsRequest) -> ListItemsResponse;
-    queues.get_queue_stats(GetQueueStatsRequest) -> GetQueueStatsResponse;
-    queues.get_queue(GetQueueRequest) -> GetQueueResponse;
-    queues.list_queues(ListQueuesRequest) -> ListQueuesResponse;
     documents.push_update(PushUpdateRequest) -> PushUpdateResponse;
     documents.edit_text(EditTextRequest) -> EditTextResponse;
     documents.patch_document(PatchDocumentRequest) -> PatchDocumentResponse;
-    documents.describe_document(DescribeDocumentRequest) -> DescribeDocumentResponse;
     documents.create_document_version(CreateDocumentVersionRequest) -> CreateDocumentVersionResponse;
-    documents.list_document_versions(ListDocumentVersionsRequest) -> ListDocumentVersionsResponse;
     documents.delete_document_version(DeleteDocumentVersionRequest) -> DeleteDocumentVersionResponse;
-    documents.diff_document(DiffDocumentRequest) -> DiffDocumentResponse;
     documents.restore_document(RestoreDocumentRequest) -> RestoreDocumentResponse;
-    documents.list_documents(ListDocumentsRequest) -> ListDocumentsResponse;
     documents.rename_document(RenameDocumentRequest) -> RenameDocumentResponse;
     documents.delete_document(DeleteDocumentRequest) -> DeleteDocumentResponse;
-    documents.send_awareness(SendAwarenessRequest) -> SendAwarenessResponse;
     messages.post_message(PostMessageRequest) -> PostMessageResponse;
-    messages.send_ephemeral(SendEphemeralRequest) -> SendEphemeralResponse;
-    participants.attach_participant(AttachParticipantRequest) -> AttachParticipantResponse;
-    participants.detach_participant(DetachParticipantRequest) -> DetachParticipantResponse;
-    participants.list_participants(ListParticipantsRequest) -> ListParticipantsResponse;
 }
 
 /// One method a stream; what each sends and how it fails stands in `proto/conclave/v1`.

@@ -294,7 +294,10 @@ async fn a_write_that_was_cut_is_repeated_only_under_its_request_id() {
     let named = SendItemsRequest { request_id: "once".to_owned(), ..send("named") };
     edge.cluster.lead(0);
     assert_eq!(in_time(client.send_items(named)).await.unwrap().first_item, 2);
-    assert_eq!(edge.cluster.items(), ["blind", "named"]);
+    edge.cluster.cut_next_write();
+    let client = client.with_request_ids();
+    assert_eq!(in_time(client.send_items(send("given an id"))).await.unwrap().first_item, 3);
+    assert_eq!(edge.cluster.items(), ["blind", "named", "given an id"]);
 }
 
 #[tokio::test]

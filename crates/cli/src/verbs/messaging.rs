@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::events::{self, RECONNECT_FOR};
 use super::payload::{self, Content};
-use super::{new_request_id, participants, print, rooms};
+use super::{participants, print, rooms};
 use crate::flags::{EndArgs, FollowArgs, MessageArgs, MessagingCommand, Output};
 use crate::roles::told_to_stop;
 
@@ -30,8 +30,8 @@ pub async fn run(client: &Client, output: Output, command: MessagingCommand) -> 
 async fn post(client: &Client, output: Output, room: &RoomName, message: MessageArgs) -> Result<()> {
     let mut posted = Vec::new();
     for message in messages(message)? {
-        let (parent, request_id) = (rooms::name(room), new_request_id()?);
-        let request = v1::PostMessageRequest { parent, message: Some(message), request_id, ..Default::default() };
+        let request =
+            v1::PostMessageRequest { parent: rooms::name(room), message: Some(message), ..Default::default() };
         let response = client.post_message(request).await.with_context(|| failed_after(posted.len()))?;
         posted.push(vec![json!(response.revision), json!(events::lane(response.lane()))]);
     }

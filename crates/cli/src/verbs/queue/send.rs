@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::name;
 use crate::flags::{Output, SendArgs};
 use crate::verbs::payload::{self, Content};
-use crate::verbs::{new_request_id, print};
+use crate::verbs::print;
 
 /// Bodies of one call, so that it stays well below what a request may hold.
 const CALL_BYTES: usize = 1 << 20;
@@ -20,8 +20,7 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
     let mut sent = Vec::new();
     for items in calls(items(send)?) {
         let count = items.len();
-        let (parent, request_id) = (parent.clone(), new_request_id()?);
-        let request = v1::SendItemsRequest { parent, items, create, request_id, ..Default::default() };
+        let request = v1::SendItemsRequest { parent: parent.clone(), items, create, ..Default::default() };
         match client.send_items(request).await {
             Ok(response) => sent.extend(rows(count, &response)),
             Err(error) if sent.is_empty() => return Err(error.into()),

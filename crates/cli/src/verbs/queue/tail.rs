@@ -16,7 +16,7 @@ use super::{items, name, settle};
 use crate::flags::{Output, TailArgs};
 use crate::roles::told_to_stop;
 use crate::verbs::events::RECONNECT_FOR;
-use crate::verbs::{new_request_id, print};
+use crate::verbs::print;
 
 pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()> {
     let parent = name(&tail.target);
@@ -62,7 +62,6 @@ fn receive_request(tail: &TailArgs, left: u64) -> Result<v1::ReceiveItemsRequest
         wait: Some(duration_of_ms(MAX_RECEIVE_WAIT_MS)),
         lease: tail.lease.map(TryInto::try_into).transpose()?,
         consumer: consumer(tail),
-        request_id: new_request_id()?,
         ..Default::default()
     })
 }
