@@ -76,8 +76,8 @@ impl<T: FromResponse> Future for Reply<T> {
     type Output = Result<T, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Outside of the runtime's budget for a task. Those who wait for thousands of replies at once would otherwise poll
-        // all of them again for each 128 that are there.
+        // Does not use up tokio's budget for a task. With it, a program that waits for thousands of replies at once would
+        // poll all of them again for every 128 that have arrived.
         let receiver = std::pin::pin!(unconstrained(&mut self.receiver));
         receiver.poll(context).map(|received| {
             let response = received.map_err(|_| ClientError::closed())??;
@@ -305,7 +305,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_poll_takes_as_many_replies_as_are_there() {
+    async fn thousand_replies_that_have_arrived_are_taken_in_one_poll() {
         let reply = |_| {
             let (reply, receiver) = oneshot::channel();
             refuse(reply, ClientError::closed());

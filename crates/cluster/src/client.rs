@@ -72,7 +72,7 @@ pub(crate) struct ProbeAnswer {
 #[derive(Clone)]
 pub struct MetaClient {
     token: ClusterToken,
-    /// Whoever belongs to another cluster takes no command.
+    /// Cluster that commands are meant for. Hosts of another one refuse them.
     cluster: Option<ClusterUuid>,
     proof: MetadataValue<Ascii>,
     network: Network,
@@ -89,7 +89,7 @@ impl MetaClient {
         MetaClient { token, cluster: None, proof, network }
     }
 
-    /// The same client, for commands to one cluster only.
+    /// Returns this client for commands to one cluster.
     pub(crate) fn for_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
         MetaClient { cluster, ..self.clone() }
     }

@@ -156,11 +156,11 @@ impl MetaService for MetaEndpoint {
         let command = MetaCommand::from_wire(command.unwrap_or_default())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let table = self.table.borrow().clone();
-        if let Some(own) = table.as_ref().map(|table| table.cluster)
+        if let Some(table) = &table
             && !cluster_uuid.is_empty()
-            && cluster_uuid[..] != own.0
+            && cluster_uuid != table.cluster.0[..]
         {
-            return Err(Status::unavailable(format!("it belongs to another cluster, {own}")));
+            return Err(Status::unavailable(format!("it belongs to another cluster, {}", table.cluster)));
         }
         if let Some(reason) = too_old_to_register(table.as_deref(), &command, understood(feature_level)) {
             return Err(Status::failed_precondition(reason));

@@ -141,8 +141,8 @@ async fn a_host_without_a_metadata_replica_follows_relays_and_proposes() {
     stop_all(hosts).await;
 }
 
-/// Two clusters stood at the same addresses with the same token, and a host comes back with the folder of the first. With
-/// one address silent it cannot tell yet that its folder is wrong.
+/// A host starts with the folder of an earlier cluster that had the same addresses and token. While one of the other hosts
+/// does not answer, it cannot tell that its folder is wrong.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_host_changes_nothing_in_another_cluster() {
     let seeds = founders(3);
