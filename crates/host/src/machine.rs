@@ -132,11 +132,10 @@ impl StateMachine for ShardMachine {
         let (changed, warm) = batch.finish();
         self.warm = warm;
         self.due_changed |= change_due(self.group, &changed);
-        let bytes = |(key, value): &(Vec<u8>, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
-        writes.reserve(changed.len(), changed.iter().map(bytes).sum());
+        writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
             match value {
-                Some(value) => writes.put(Family::State, key, value),
+                Some(value) => writes.put_shared(Family::State, key, value),
                 None => writes.delete(Family::State, key),
             }
         }

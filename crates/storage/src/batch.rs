@@ -1,7 +1,9 @@
 //! A list of writes that happen together or not at all.
 //!
 //! The operations lie one after another in one buffer: a command writes about five small pairs, and two allocations
-//! for each would cost more than the copying.
+//! for each would cost more than the copying. Large values stay where they are ([`WriteBatch::put_shared`]).
+
+use bytes::Bytes;
 
 use crate::{Family, KeyRange};
 
@@ -55,12 +57,26 @@ impl<'a> Operation<'a> {
 /// Operations in order; a later one on the same key wins.
 ///
 /// A key, a value and an end of a range are each shorter than 4 GiB; a longer one panics.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct WriteBatch {
     /// Records of a header ([`HEADER_BYTES`]) and the two byte strings that it measures.
     records: Vec<u8>,
     operations: usize,
+    /// Values of the [`Kind::SharedPut`] records, in their order.
+    shared: Vec<Bytes>,
+    shared_bytes: usize,
 }
+
+impl PartialEq for WriteBatch {
+    fn eq(&self, other: &Self) -> bool {
+        self.operations().eq(other)
+    }
+}
+
+impl Eq for WriteBatch {}
+
+/// Length from which a reference to a value costs less than a copy of it.
+const SHARED_VALUE_BYTES: usize = 2 << 10;
 
 /// Kind, family, and the little-endian `u32` lengths of the two byte strings that follow.
 const HEADER_BYTES: usize = 10;
@@ -70,6 +86,8 @@ enum Kind {
     Put,
     Delete,
     DeleteRange,
+    /// A put whose record holds only the key.
+    SharedPut,
 }
 
 impl WriteBatch {
@@ -79,16 +97,27 @@ impl WriteBatch {
 
     /// An empty batch with room for about `bytes` of keys and values.
     pub fn with_capacity(bytes: usize) -> Self {
-        WriteBatch { records: Vec::with_capacity(bytes), operations: 0 }
+        WriteBatch { records: Vec::with_capacity(bytes), ..WriteBatch::default() }
     }
 
-    /// Makes room for so many more operations whose keys and values are so many bytes.
-    pub fn reserve(&mut self, operations: usize, bytes: usize) {
-        self.records.reserve(operations * HEADER_BYTES + bytes);
+    /// Makes room for deletions and calls of [`WriteBatch::put_shared`], given the lengths of each one's key and value.
+    pub fn reserve(&mut self, lengths: impl Iterator<Item = (usize, usize)>) {
+        let record_bytes = |(key, value)| HEADER_BYTES + key + if value < SHARED_VALUE_BYTES { value } else { 0 };
+        self.records.reserve(lengths.map(record_bytes).sum());
     }
 
     pub fn put(&mut self, family: Family, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
         self.push(Kind::Put, family, key.as_ref(), value.as_ref());
+    }
+
+    /// Same as [`WriteBatch::put`], but does not copy a large value.
+    pub fn put_shared(&mut self, family: Family, key: impl AsRef<[u8]>, value: Bytes) {
+        if value.len() < SHARED_VALUE_BYTES {
+            return self.put(family, key, value);
+        }
+        self.push(Kind::SharedPut, family, key.as_ref(), &[]);
+        self.shared_bytes += length(&value) as usize;
+        self.shared.push(value);
     }
 
     pub fn delete(&mut self, family: Family, key: impl AsRef<[u8]>) {
@@ -107,6 +136,8 @@ impl WriteBatch {
         }
         self.records.extend_from_slice(&other.records);
         self.operations += other.operations;
+        self.shared.extend(other.shared);
+        self.shared_bytes += other.shared_bytes;
     }
 
     pub fn is_empty(&self) -> bool {
@@ -119,11 +150,11 @@ impl WriteBatch {
 
     /// Bytes of all keys and values.
     pub fn bytes(&self) -> usize {
-        self.records.len() - self.operations * HEADER_BYTES
+        self.records.len() - self.operations * HEADER_BYTES + self.shared_bytes
     }
 
     pub fn operations(&self) -> Operations<'_> {
-        Operations { rest: &self.records, left: self.operations }
+        Operations { rest: &self.records, shared: self.shared.iter(), left: self.operations }
     }
 
     fn push(&mut self, kind: Kind, family: Family, first: &[u8], second: &[u8]) {
@@ -148,6 +179,7 @@ fn length(bytes: &[u8]) -> u32 {
 #[derive(Debug, Clone)]
 pub struct Operations<'a> {
     rest: &'a [u8],
+    shared: std::slice::Iter<'a, Bytes>,
     left: usize,
 }
 
@@ -165,6 +197,9 @@ impl<'a> Iterator for Operations<'a> {
         let family = Family::ALL[*family as usize];
         Some(match *kind {
             kind if kind == Kind::Put as u8 => Operation::Put { family, key: first, value: second },
+            kind if kind == Kind::SharedPut as u8 => {
+                Operation::Put { family, key: first, value: self.shared.next().expect("each shared put has a value") }
+            }
             kind if kind == Kind::Delete as u8 => Operation::Delete { family, key: first },
             _ => Operation::DeleteRange { family, from: first, to: second },
         })
@@ -222,6 +257,23 @@ mod tests {
         );
         assert_eq!(batch.bytes(), 0);
         assert!(!batch.is_empty());
+    }
+
+    #[test]
+    fn large_shared_values_keep_their_order_and_are_not_copied() {
+        let values = [SHARED_VALUE_BYTES, 1, SHARED_VALUE_BYTES + 1].map(|bytes| Bytes::from(vec![bytes as u8; bytes]));
+        let (mut shared, mut copied) = (WriteBatch::new(), WriteBatch::new());
+        for value in &values {
+            let mut next = three_kinds();
+            next.put_shared(Family::Log, b"entry", value.clone());
+            shared.append(next);
+            copied.append(three_kinds());
+            copied.put(Family::Log, b"entry", value);
+        }
+        assert_eq!(shared, copied);
+        assert_eq!((shared.len(), shared.bytes()), (copied.len(), copied.bytes()));
+        let (_, last) = shared.operations().last().and_then(|operation| operation.as_put()).unwrap();
+        assert_eq!(last.as_ptr(), values[2].as_ptr());
     }
 
     #[test]
