@@ -15,6 +15,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use conclave_storage::{
     Damage, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Operation, Staging, WriteBatch,
@@ -49,8 +50,8 @@ pub struct RocksEngine {
     wal: Wal,
     /// Without a log of RocksDB's own.
     write_options: WriteOptions,
-    /// Held by whoever ends a segment of the log.
-    ending_segment: Mutex<()>,
+    /// Start of the log's present segment. Locked while a segment is ended.
+    segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
     /// RocksDB refused a write, whose record the log has all the same.
     failed: AtomicBool,
@@ -121,7 +122,7 @@ impl RocksEngine {
             staging,
             wal: found.begin(records)?,
             write_options,
-            ending_segment: Mutex::new(()),
+            segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
             failed: AtomicBool::new(false),
             synced: Mutex::new(SyncedMark { record, manifest, version: None }),

@@ -1,6 +1,9 @@
 //! How the database is sized and tuned.
 //!
-//! The defaults are for a host that has 1 GiB of memory and two cores, of which RocksDB gets at most 300 MiB.
+//! The defaults are for a host that has 1 GiB of memory and two cores. RocksDB gets 200 MiB, and up to 400 while flushes
+//! are behind.
+
+use std::time::Duration;
 
 use conclave_storage::Family;
 use rocksdb::{
@@ -23,6 +26,9 @@ const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
 const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
+/// Two such segments are in memtables while the first is flushed, and must stay below [`RocksOptions::slowdown_bytes`].
+const YOUNG_SEGMENT_FACTOR: u64 = 3;
+
 /// Refill period of the limit on flushes and compactions, in microseconds.
 const BACKGROUND_TURN_US: i64 = 10_000;
 
@@ -35,6 +41,11 @@ pub struct RocksOptions {
     ///
     /// Small files are recycled soon, and so is memory, which is what makes them cheap (docs/adr/0022).
     pub lap_bytes: u64,
+    /// Age below which a segment goes on beyond that length, up to three times as long. Default 500 ms.
+    ///
+    /// Log entries and items that are consumed at once are deleted within some tens of milliseconds. A flush skips what is
+    /// deleted, so a segment must last much longer than that, also when large items fill it quickly.
+    pub min_segment_age: Duration,
     /// L0 files of the log and of the node family at which they are compacted. Default 8.
     ///
     /// The usual 4 compacts twice as often, each time with all that is below: a third of a busy host's processor.
@@ -43,7 +54,7 @@ pub struct RocksOptions {
     /// took a seventh of the sends that two cores do. A read asks the filters of so many files at most.
     pub state_young_files: i32,
     /// Backlogs from which on clients are slowed, and at which they are refused: L0 files of all families, bytes in
-    /// memtables, and bytes that wait for compaction. Default 200 and 600 files, 64 and 192 MiB, 32 and 128 GiB.
+    /// memtables, and bytes that wait for compaction. Default 200 and 600 files, 128 and 288 MiB, 32 and 128 GiB.
     pub slowdown_files: i32,
     pub stop_files: i32,
     pub slowdown_bytes: u64,
@@ -78,12 +89,13 @@ impl Default for RocksOptions {
         RocksOptions {
             block_cache_bytes: 192 * MIB,
             lap_bytes: 16 * MIB as u64,
+            min_segment_age: Duration::from_millis(500),
             young_files: 8,
             state_young_files: 40,
             slowdown_files: 200,
             stop_files: 600,
-            slowdown_bytes: 64 * MIB as u64,
-            stop_bytes: 192 * MIB as u64,
+            slowdown_bytes: 128 * MIB as u64,
+            stop_bytes: 288 * MIB as u64,
             slowdown_compaction_bytes: 32 * GIB,
             stop_compaction_bytes: 128 * GIB,
             state_prefix_bytes: 13,
@@ -99,6 +111,12 @@ impl Default for RocksOptions {
 }
 
 impl RocksOptions {
+    /// True when a segment of this length and age should end.
+    pub(crate) fn is_segment_complete(&self, bytes: u64, age: Duration) -> bool {
+        let factor = if age < self.min_segment_age { YOUNG_SEGMENT_FACTOR } else { 1 };
+        bytes >= self.lap_bytes.saturating_mul(factor)
+    }
+
     pub(crate) fn database(&self, cache: &Cache) -> Options {
         // Each step of a file waits for the one before: else the disk has many of them before a sync of the log. The
         // binding has no function for it.

@@ -7,6 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_storage::{Damage, Engine, EngineError, EngineView, Family, WriteBatch};
 use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
@@ -136,7 +137,7 @@ fn a_power_cut_leaves_a_prefix_that_holds_all_that_was_synced() {
 #[test]
 fn a_store_that_was_flushed_is_a_prefix_too() {
     let folder = tempfile::tempdir().unwrap();
-    let options = RocksOptions { lap_bytes: 4 << 10, ..RocksOptions::default() };
+    let options = RocksOptions { lap_bytes: 4 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
     let mut synced = 0;
     for number in 0..400 {

@@ -28,6 +28,7 @@ struct Sample {
 fn options() -> RocksOptions {
     RocksOptions {
         lap_bytes: 64 << 10,
+        min_segment_age: Duration::ZERO,
         young_files: 1_000,
         state_young_files: 1_000,
         staged_write_bytes: 4 << 10,
@@ -333,7 +334,7 @@ fn a_scrub_finds_what_nobody_reads() {
 fn a_compaction_that_meets_damage_says_so_to_the_next_writer() {
     let folder = empty_folder();
     let damage = Damage::unattended();
-    let options = RocksOptions { lap_bytes: 64 << 10, ..RocksOptions::default() };
+    let options = RocksOptions { lap_bytes: 64 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, damage.clone()).unwrap();
     let (begun, mut damaged, mut number) = (Instant::now(), false, 0u32);
     let refused = loop {

@@ -41,11 +41,10 @@ pub(super) fn flush_all(db: &DB, options: &FlushOptions) -> Result<(), rocksdb::
 impl RocksEngine {
     /// Ends the segment of the log if it is long enough and everything before it is flushed, and begins to flush it.
     pub(super) fn end_long_segment(&self) -> Result<(), EngineError> {
-        if self.wal.segment_bytes() < self.options.lap_bytes {
-            return Ok(());
-        }
-        let Some(_ending) = self.ending_segment.try_lock() else { return Ok(()) };
-        if self.is_flushed()? && self.wal.next_segment() {
+        let Some(mut begun) = self.segment_begun.try_lock() else { return Ok(()) };
+        let is_complete = self.options.is_segment_complete(self.wal.segment_bytes(), begun.elapsed());
+        if is_complete && self.is_flushed()? && self.wal.next_segment() {
+            *begun = Instant::now();
             self.begin_flush()?;
         }
         Ok(())

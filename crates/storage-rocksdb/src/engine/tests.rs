@@ -76,6 +76,7 @@ fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions {
         lap_bytes: 64 << 10,
+        min_segment_age: Duration::ZERO,
         background_bytes_per_second: Some(64 << 10),
         slowdown_bytes: 6 << 20,
         stop_bytes: 12 << 20,
@@ -107,7 +108,7 @@ fn reclaiming_gives_back_the_space_of_what_is_deleted_and_keeps_the_rest() {
     const KEYS: u64 = 4_000;
     const VALUE_BYTES: usize = 4 << 10;
     let folder = tempfile::tempdir().unwrap();
-    let options = RocksOptions { lap_bytes: 2 << 20, ..RocksOptions::default() };
+    let options = RocksOptions { lap_bytes: 2 << 20, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
     let mut noise = noise();
     for key in 0..KEYS {
@@ -163,4 +164,29 @@ fn noise() -> impl Iterator<Item = u8> {
         noise = noise.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
         (noise >> 56) as u8
     })
+}
+
+/// Returns the length that the first segment reaches when small writes are synced one by one.
+fn first_segment_bytes(lap_bytes: u64, min_segment_age: Duration) -> u64 {
+    let folder = tempfile::tempdir().unwrap();
+    let options = RocksOptions { lap_bytes, min_segment_age, ..RocksOptions::default() };
+    let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
+    for key in 0..1_000u32 {
+        let mut batch = WriteBatch::new();
+        batch.put(Family::State, key.to_be_bytes(), [7; 1 << 10]);
+        engine.write(batch).unwrap();
+        let bytes = engine.wal.segment_bytes();
+        engine.sync().unwrap();
+        if engine.wal.segment_bytes() < bytes {
+            return bytes;
+        }
+    }
+    panic!("the segment never ended");
+}
+
+#[test]
+fn young_segment_grows_to_three_times_the_length_of_an_old_one() {
+    const LENGTH: u64 = 16 << 10;
+    assert_eq!(first_segment_bytes(LENGTH, Duration::ZERO) / LENGTH, 1);
+    assert_eq!(first_segment_bytes(LENGTH, Duration::MAX) / LENGTH, 3);
 }
