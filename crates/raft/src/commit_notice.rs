@@ -1,8 +1,10 @@
-//! A follower need not be told at once how far is committed.
+//! Tells followers about commits late, and about several at once.
 //!
-//! openraft tells it with an append that has no entries, as soon as a commit advances. While entries follow one another
-//! the next of them says the same a moment later, and the first doubled the calls between hosts. So such an append waits
-//! a little, and goes only if nothing overtakes it.
+//! openraft announces each commit as soon as it happens, with an append of its own if no entry is waiting. No client waits
+//! for a follower to apply, so that is wasted work. A follower that learns of several commits together applies them as one
+//! batch, and does not store an item that was sent, delivered and acknowledged within it.
+//!
+//! Raft allows a leader to name an older commit than its own. The price is that a new leader has a few more entries to apply.
 
 use std::time::Duration;
 
@@ -11,31 +13,67 @@ use futures::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, timeout_at};
 
-use crate::types::Raft;
+use crate::stored_log::end_of;
+use crate::types::{LogId, Raft};
 
-/// How long an append without entries waits for one that has some: longer than a group's rounds take under load, and
-/// how much later an idle group's followers apply.
-pub(crate) const LINGER: Duration = Duration::from_millis(5);
+/// Committed entries at which a follower is told before the delay is over. It answers no append while it applies them.
+const MAX_UNTOLD_ENTRIES: u64 = 8;
 
-/// The requests of a session with a follower, without those that only say what a later one says too.
+type Request = AppendEntriesRequest<Raft>;
+
+/// Returns the requests of a session with a follower, with each commit announced up to `delay` later.
 ///
-/// The first goes as it is: it may ask where the logs part. Any later one without entries follows requests that were
-/// answered well, so the follower holds all that it names, and its answer would be that of the next.
-pub(crate) fn sparing<S>(requests: S) -> BoxStream<'static, AppendEntriesRequest<Raft>>
+/// The first request goes as it is: it may ask where the logs part. Any later one without entries follows requests that
+/// succeeded, so it can be dropped in favour of the next.
+pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
 where
-    S: Stream<Item = AppendEntriesRequest<Raft>> + Send + 'static,
+    S: Stream<Item = Request> + Send + 'static,
 {
-    let state = (Box::pin(requests.fuse()), true);
-    Box::pin(stream::unfold(state, async |(mut requests, is_first)| {
-        let mut request = requests.next().await?;
-        let until = Instant::now() + LINGER;
-        while !is_first && request.entries.is_empty() {
+    let session = Session { requests: Box::pin(requests.fuse()), delay, is_first: true, told: None, due: None };
+    Box::pin(stream::unfold(session, async |mut session| Some((session.next().await?, session))))
+}
+
+struct Session {
+    requests: BoxStream<'static, Request>,
+    delay: Duration,
+    is_first: bool,
+    /// Last commit that the follower was told.
+    told: Option<LogId>,
+    /// Time by which it must be told of a later one.
+    due: Option<Instant>,
+}
+
+impl Session {
+    async fn next(&mut self) -> Option<Request> {
+        let mut request = self.requests.next().await?;
+        if std::mem::take(&mut self.is_first) {
+            return Some(self.tell(request));
+        }
+        let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
+        while request.entries.is_empty() {
             // Nothing is lost when time ends: the request that is being made stays in the stream.
-            let Ok(Some(next)) = timeout_at(until, requests.next()).await else { break };
+            let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else { return Some(self.tell(request)) };
             request = next;
         }
-        Some((request, (requests, false)))
-    }))
+        if Instant::now() >= due || !self.can_wait(&request) {
+            return Some(self.tell(request));
+        }
+        Some(Request { leader_commit: self.told, ..request })
+    }
+
+    /// True when few commits are untold, and another request will follow: openraft makes one when the last entry of this one
+    /// is committed.
+    fn can_wait(&self, request: &Request) -> bool {
+        let committed_end = end_of(request.leader_commit);
+        let sent_end = end_of(request.entries.last().map(|entry| entry.log_id));
+        committed_end < sent_end && committed_end < end_of(self.told) + MAX_UNTOLD_ENTRIES
+    }
+
+    fn tell(&mut self, request: Request) -> Request {
+        self.told = request.leader_commit;
+        self.due = None;
+        request
+    }
 }
 
 #[cfg(test)]
@@ -43,61 +81,91 @@ mod tests {
     use futures::channel::mpsc;
 
     use super::*;
-    use crate::types::{Entry, EntryPayload, LeaderId, LogId, Vote};
+    use crate::types::{Entry, EntryPayload, LeaderId, Vote};
+
+    const DELAY: Duration = Duration::from_millis(100);
 
     fn at(index: u64) -> LogId {
         LogId::new(LeaderId { term: 1, node_id: 1 }, index)
     }
 
-    /// With as many entries, and a commit to tell the requests apart.
-    fn request(entries: u64, commit: u64) -> AppendEntriesRequest<Raft> {
-        AppendEntriesRequest {
-            vote: Vote::new_committed(1, 1),
-            prev_log_id: None,
-            entries: (1..=entries).map(|index| Entry { log_id: at(index), payload: EntryPayload::Blank }).collect(),
-            leader_commit: Some(at(commit)),
+    /// A session whose first request has said that entry 1 is committed.
+    struct Follower {
+        queue: mpsc::Sender<Request>,
+        requests: BoxStream<'static, Request>,
+    }
+
+    impl Follower {
+        async fn new() -> Follower {
+            let (queue, requests) = mpsc::channel(8);
+            let mut follower = Follower { queue, requests: delayed(requests, DELAY) };
+            follower.send(None, 1);
+            assert_eq!(follower.next().await, (1, Duration::ZERO), "the first request may be a probe");
+            follower
+        }
+
+        fn send(&mut self, entry: Option<u64>, commit: u64) {
+            let entries = entry.map(|index| Entry { log_id: at(index), payload: EntryPayload::Blank });
+            let request = Request {
+                vote: Vote::new_committed(1, 1),
+                prev_log_id: None,
+                entries: entries.into_iter().collect(),
+                leader_commit: Some(at(commit)),
+            };
+            self.queue.try_send(request).unwrap();
+        }
+
+        /// Returns the commit of the next request, and how long that request took to come.
+        async fn next(&mut self) -> (u64, Duration) {
+            let begun = Instant::now();
+            let request = self.requests.next().await.unwrap();
+            (request.leader_commit.unwrap().index, begun.elapsed())
         }
     }
 
-    fn commit_of(request: Option<AppendEntriesRequest<Raft>>) -> Option<u64> {
-        request?.leader_commit.map(|commit| commit.index)
+    #[tokio::test(start_paused = true)]
+    async fn commits_within_the_delay_are_told_together_and_entries_do_not_wait() {
+        let mut follower = Follower::new().await;
+        for entry in 2..5 {
+            follower.send(Some(entry), entry - 1);
+            assert_eq!(follower.next().await, (1, Duration::ZERO));
+            follower.send(None, entry);
+        }
+        assert_eq!(follower.next().await, (4, DELAY));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_notice_goes_unless_entries_overtake_it() {
-        let (mut queue, requests) = mpsc::channel(8);
-        let mut spared = sparing(requests);
-        let mut send = |entries, commit| queue.try_send(request(entries, commit)).unwrap();
-
-        send(0, 1);
-        let begun = Instant::now();
-        assert_eq!(commit_of(spared.next().await), Some(1));
-        assert_eq!(begun.elapsed(), Duration::ZERO, "the first may be a question");
-
-        send(0, 2);
-        send(1, 3);
-        assert_eq!(commit_of(spared.next().await), Some(3), "entries say it too");
-
-        send(0, 4);
-        let begun = Instant::now();
-        assert_eq!(commit_of(spared.next().await), Some(4));
-        assert!(begun.elapsed() >= LINGER && begun.elapsed() < 2 * LINGER, "{:?}", begun.elapsed());
-
-        send(0, 5);
-        send(0, 6);
-        let begun = Instant::now();
-        assert_eq!(commit_of(spared.next().await), Some(6));
-        assert!(begun.elapsed() < 2 * LINGER, "a second notice waits no longer than the first would have");
+    async fn entries_carry_the_commit_once_the_delay_is_over() {
+        let mut follower = Follower::new().await;
+        follower.send(Some(3), 2);
+        assert_eq!(follower.next().await.0, 1);
+        tokio::time::advance(DELAY).await;
+        follower.send(Some(4), 3);
+        assert_eq!(follower.next().await, (3, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_notice_of_a_session_is_not_lost() {
-        let (mut queue, requests) = mpsc::channel(8);
-        let mut spared = sparing(requests);
-        [request(1, 1), request(0, 2)].into_iter().for_each(|request| queue.try_send(request).unwrap());
-        drop(queue);
-        assert_eq!(commit_of(spared.next().await), Some(1));
-        assert_eq!(commit_of(spared.next().await), Some(2));
-        assert_eq!(commit_of(spared.next().await), None);
+    async fn many_commits_are_told_before_the_delay_is_over() {
+        let mut follower = Follower::new().await;
+        follower.send(Some(20), MAX_UNTOLD_ENTRIES);
+        assert_eq!(follower.next().await.0, 1);
+        follower.send(Some(21), 1 + MAX_UNTOLD_ENTRIES);
+        assert_eq!(follower.next().await, (1 + MAX_UNTOLD_ENTRIES, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_that_are_committed_already_carry_their_commit() {
+        let mut follower = Follower::new().await;
+        follower.send(Some(2), 2);
+        assert_eq!(follower.next().await, (2, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn last_commit_is_told_at_once_when_the_session_ends() {
+        let mut follower = Follower::new().await;
+        follower.send(None, 2);
+        follower.queue.close_channel();
+        assert_eq!(follower.next().await, (2, Duration::ZERO));
+        assert!(follower.requests.next().await.is_none());
     }
 }

@@ -1,8 +1,8 @@
 //! openraft's calls to peers, over the [`PeerTransport`](crate::PeerTransport) port.
 //!
 //! Every call has a deadline of its own; openraft does not cut hung ones. Appends to one follower go one after the
-//! other: while one is under way the next gathers what was proposed meanwhile. One that only says what is committed waits
-//! for the next ([`commit_notice`]).
+//! other: while one is under way the next gathers what was proposed meanwhile. Commits are announced late and
+//! together ([`commit_notice`]).
 
 use std::fmt;
 use std::future::Future;
@@ -229,7 +229,8 @@ impl RaftNetworkV2<Raft> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential(self, commit_notice::sparing(requests), option)
+        let delay = self.node.options.commit_delay_of(self.log.group);
+        stream_append_sequential(self, commit_notice::delayed(requests, delay), option)
     }
 
     async fn vote(

@@ -6,6 +6,9 @@ use conclave_faults::{Bug, planted};
 use conclave_types::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
+/// Hosts act on their own copy of the cluster table, so followers of the metadata group apply soon.
+const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
+
 /// Settings every group of a node shares. Timeouts must agree across a cluster within a small factor.
 #[derive(Debug, Clone)]
 pub struct RaftOptions {
@@ -17,13 +20,15 @@ pub struct RaftOptions {
     /// before it stands for election. Default 600 ms to 900 ms: a dead leader is replaced in 1.5 to 1.8 s.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
+    /// Longest time until a leader tells its followers of a commit. Default 100 ms, in which most items are consumed.
+    pub commit_delay: Duration,
     /// Most entries of one append; its bytes are bounded by [`crate::limits::MAX_APPEND_BYTES`]. Default 256.
     pub max_payload_entries: u64,
     /// Most requests that wait for one group's core; more proposals are refused as overloaded. Default 4,096.
     pub core_queue: u64,
     /// Most commands that wait for one group's state machine. Default 64.
     pub apply_queue: u64,
-    /// Log of one group since its last compaction that starts the next one. Default 1 MiB or 50,000 entries.
+    /// Log of one group since its last compaction that starts the next one. Default 512 KiB or 50,000 entries.
     ///
     /// So little, because what every replica holds is deleted then, and what is deleted before a store's memory is full
     /// never becomes a file.
@@ -57,10 +62,11 @@ impl Default for RaftOptions {
             heartbeat_min_interval: Duration::from_millis(200),
             election_timeout_min: Duration::from_millis(600),
             election_timeout_max: Duration::from_millis(900),
+            commit_delay: Duration::from_millis(100),
             max_payload_entries: 256,
             core_queue: 4_096,
             apply_queue: 64,
-            compact_after_bytes: 1 << 20,
+            compact_after_bytes: 512 << 10,
             compact_after_entries: 50_000,
             keep_log_bytes: 64 << 20,
             keep_log_entries: 10_000,
@@ -84,6 +90,7 @@ impl RaftOptions {
             heartbeat_min_interval: Duration::ZERO,
             election_timeout_min: Duration::from_millis(150),
             election_timeout_max: Duration::from_millis(300),
+            commit_delay: Duration::from_millis(20),
             max_payload_entries: 16,
             core_queue: 256,
             apply_queue: 8,
@@ -104,6 +111,10 @@ impl RaftOptions {
 }
 
 impl RaftOptions {
+    pub(crate) fn commit_delay_of(&self, group: GroupId) -> Duration {
+        if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
+    }
+
     /// These settings in openraft's terms, with what is the same everywhere.
     pub(crate) fn openraft(&self, group: GroupId) -> Result<Config, ConfigError> {
         let election_timeout_max = millis(self.election_timeout_max);
