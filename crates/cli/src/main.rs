@@ -8,6 +8,10 @@ use clap::Parser;
 use conclave_cli::flags::{Cli, Command, TokenCommand};
 use conclave_cli::{config, doctor, roles, verbs};
 
+/// glibc's allocator took 8% of the processor under `cargo xtask bench sustained 1KiBx64`. RocksDB still uses it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// What is left to end by itself once the command is done.
 const REST: Duration = Duration::from_secs(1);
 
