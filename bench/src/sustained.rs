@@ -20,13 +20,12 @@ use anyhow::{Context, Result, bail, ensure};
 use conclave_workload::patience::eventually;
 use tokio::time::timeout;
 
-pub use cluster::{Consumers, Rooms, Sender};
+pub use cluster::{Consumed, Consumers, Rooms, Sender};
 
 use crate::bench::{Bench, length_set};
 use crate::host_status::{Counters, elections};
-use crate::usage::Others;
+use crate::usage::{MachineUsage, Others};
 use crate::{RESULTS, report};
-use calls::Calls;
 use phase::{Interval, Pace, Phase, Plan};
 use rows::Measured;
 use watcher::{Readings, Watcher};
@@ -44,12 +43,14 @@ const LOG_LINES: usize = 20;
 /// A phase with what was seen beside it.
 pub struct Loaded {
     phase: Phase,
-    /// Acknowledgements of the consumers, if there are any.
-    acks: Option<Calls>,
+    /// None for a work without consumers.
+    consumed: Option<Consumed>,
     elections: u64,
     readings: Readings,
     /// Share of the machine that others took.
     others: f64,
+    /// Largest share that the hypervisor took in one interval. Calls wait meanwhile, whatever the cluster does.
+    most_stolen: f64,
 }
 
 /// Measures all works or the one that is named, and writes rows and a plot to the folder of results.
@@ -125,9 +126,18 @@ impl Load<'_> {
             consumers.take();
         }
         let mut sent = 0;
+        let mut machine = MachineUsage::read()?;
+        let mut most_stolen = 0.0_f64;
         let watch = |interval: &Interval| {
             let readings = self.watcher.readings();
-            print(interval, pace, readings.last.free_disk_bytes);
+            let earlier = machine;
+            machine = MachineUsage::read().unwrap_or(earlier);
+            let stolen = machine.stolen_since(&earlier);
+            // The kernel counts in ticks of 10 ms, which say nothing about the short rest of a phase.
+            if interval.seconds >= 1.0 {
+                most_stolen = most_stolen.max(stolen);
+            }
+            print(interval, pace, readings.last.free_disk_bytes, stolen);
             sent += interval.calls.acknowledged * batch.bytes();
             self.reason_to_end(&readings, sent, backlog).map_or(ControlFlow::Continue(()), ControlFlow::Break)
         };
@@ -138,8 +148,9 @@ impl Load<'_> {
         }
         let loaded = Loaded {
             phase,
-            acks: self.consumers.map(Consumers::take),
+            consumed: self.consumers.map(Consumers::take),
             others: others.share()?,
+            most_stolen,
             readings,
             elections: elections(&before, &self.status().await?),
         };
@@ -163,10 +174,10 @@ impl Load<'_> {
 }
 
 #[expect(clippy::print_stdout, reason = "a run of an hour shows its progress")]
-fn print(interval: &Interval, pace: Pace, free_disk_bytes: u64) {
+fn print(interval: &Interval, pace: Pace, free_disk_bytes: u64, stolen: f64) {
     let pace = match pace {
         Pace::Closed => "highest rate",
         Pace::Rate(_) => "70% of it",
     };
-    println!("{}; {pace}, {} GiB free", interval, free_disk_bytes >> 30);
+    println!("{}; {pace}, {} GiB free, {:.0}% stolen", interval, free_disk_bytes >> 30, stolen * 100.0);
 }

@@ -88,6 +88,8 @@ pub fn disk_flushes() -> Result<Option<u64>> {
 #[derive(Debug, Clone, Copy)]
 pub struct MachineUsage {
     busy_seconds: f64,
+    /// Part of the busy time in which the hypervisor ran other machines.
+    stolen_seconds: f64,
     all_seconds: f64,
 }
 
@@ -99,7 +101,13 @@ impl MachineUsage {
         let ticks: Vec<f64> = cpu.split_whitespace().take(8).map(str::parse).collect::<Result<_, _>>()?;
         let all_seconds = ticks.iter().sum::<f64>() / TICKS_PER_SECOND;
         let unused_seconds = (ticks[3] + ticks[4]) / TICKS_PER_SECOND;
-        Ok(MachineUsage { busy_seconds: all_seconds - unused_seconds, all_seconds })
+        let stolen_seconds = ticks[7] / TICKS_PER_SECOND;
+        Ok(MachineUsage { busy_seconds: all_seconds - unused_seconds, stolen_seconds, all_seconds })
+    }
+
+    /// Returns the share of the machine that the hypervisor took since an earlier reading, from 0 to 1.
+    pub fn stolen_since(&self, earlier: &MachineUsage) -> f64 {
+        (self.stolen_seconds - earlier.stolen_seconds) / (self.all_seconds - earlier.all_seconds).max(f64::MIN_POSITIVE)
     }
 
     /// What others than the measured processes used since this reading, as a share of the machine.

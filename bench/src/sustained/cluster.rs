@@ -3,14 +3,18 @@
 //! All calls are unary and go through the gateway, without a `request_id`: a lost leader shows as an unknown outcome.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use conclave_client::Client;
-use conclave_proto::v1::{AckDeliveriesRequest, DeleteRoomRequest, NewItem, ReceiveItemsRequest, SendItemsRequest};
+use conclave_proto::v1::{
+    AckDeliveriesRequest, DeleteRoomRequest, DeliveryId, NewItem, ReceiveItemsRequest, SendItemsRequest,
+};
 use futures::TryFutureExt;
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -54,12 +58,12 @@ impl Rooms {
     }
 
     pub fn consumers(&self) -> Consumers {
-        let acks = Arc::new(Mutex::default());
+        let counts = Arc::new(Counts::default());
         let mut tasks = JoinSet::new();
         for (name, [_, client]) in self.names.iter().zip(&self.clients) {
-            tasks.spawn(consume(client.clone(), queue(name), Arc::clone(&acks)));
+            tasks.spawn(consume(client.clone(), queue(name), Arc::clone(&counts)));
         }
-        Consumers { acks, _tasks: tasks }
+        Consumers { counts, _tasks: tasks }
     }
 
     /// Deletes the rooms with all that waits in them.
@@ -93,41 +97,75 @@ impl BatchSender for Sender {
 
 /// One consumer for each room; dropping them ends them.
 pub struct Consumers {
-    acks: Arc<Mutex<Calls>>,
+    counts: Arc<Counts>,
     _tasks: JoinSet<()>,
 }
 
+#[derive(Default)]
+struct Counts {
+    acks: Mutex<Calls>,
+    items: AtomicU64,
+}
+
+/// Work of all consumers in some time.
+pub struct Consumed {
+    /// Acks, and the receives that failed.
+    pub acks: Calls,
+    /// Items that were acknowledged.
+    pub items: u64,
+}
+
 impl Consumers {
-    /// Takes the acknowledgements since the last time, and the receives that failed.
-    pub fn take(&self) -> Calls {
-        std::mem::take(&mut *self.acks.lock())
+    /// Returns what was consumed since the last call.
+    pub fn take(&self) -> Consumed {
+        let Counts { acks, items } = &*self.counts;
+        Consumed { acks: std::mem::take(&mut *acks.lock()), items: items.swap(0, Ordering::Relaxed) }
     }
 }
 
-/// Receives and acknowledges until it is dropped.
-async fn consume(client: Client, queue: String, acks: Arc<Mutex<Calls>>) {
-    let receive = ReceiveItemsRequest {
-        parent: queue.clone(),
+/// Receives and acknowledges until it is dropped. The next receive does not wait for the last ack: a consumer with two round
+/// trips for each batch falls behind a sender with one, and the rate of sends would then be one that cannot last.
+async fn consume(client: Client, queue: String, counts: Arc<Counts>) {
+    let (received, mut unacknowledged) = mpsc::channel(1);
+    let receiving = async {
+        while let Ok(room) = received.reserve().await {
+            room.send(receive(&client, &queue, &counts).await);
+        }
+    };
+    let acknowledging = async {
+        while let Some(deliveries) = unacknowledged.recv().await {
+            if !deliveries.is_empty() {
+                ack(&client, &queue, deliveries, &counts).await;
+            }
+        }
+    };
+    tokio::join!(receiving, acknowledging);
+}
+
+async fn receive(client: &Client, queue: &str, counts: &Counts) -> Vec<DeliveryId> {
+    let request = ReceiveItemsRequest {
+        parent: queue.to_owned(),
         max_items: BATCH as u32,
         wait: Some(RECEIVE_WAIT),
         ..Default::default()
     };
-    loop {
-        let begun = Instant::now();
-        let received = match client.receive_items(receive.clone()).await {
-            Ok(received) => received,
-            Err(error) => {
-                acks.lock().fail(begun.elapsed(), error.into());
-                sleep(AFTER_FAILURE).await;
-                continue;
-            }
-        };
-        let deliveries: Vec<_> = received.deliveries.into_iter().filter_map(|delivery| delivery.id).collect();
-        if deliveries.is_empty() {
-            continue;
+    let begun = Instant::now();
+    match client.receive_items(request).await {
+        Ok(received) => received.deliveries.into_iter().filter_map(|delivery| delivery.id).collect(),
+        Err(error) => {
+            counts.acks.lock().fail(begun.elapsed(), error.into());
+            sleep(AFTER_FAILURE).await;
+            Vec::new()
         }
-        let ack = AckDeliveriesRequest { parent: queue.clone(), deliveries, ..Default::default() };
-        let now = Instant::now();
-        call(&acks, now, now + ACK_WITHIN, || client.ack_deliveries(ack.clone()).map_err(Failure::from)).await;
+    }
+}
+
+async fn ack(client: &Client, queue: &str, deliveries: Vec<DeliveryId>, counts: &Counts) {
+    let items = deliveries.len() as u64;
+    let request = AckDeliveriesRequest { parent: queue.to_owned(), deliveries, ..Default::default() };
+    let attempt = || client.ack_deliveries(request.clone()).map_err(Failure::from);
+    let now = Instant::now();
+    if call(&counts.acks, now, now + ACK_WITHIN, attempt).await.is_some() {
+        counts.items.fetch_add(items, Ordering::Relaxed);
     }
 }

@@ -1,7 +1,7 @@
 //! Rows of a work: its highest rate, the figures at 70% of it, and what they are held against.
 
-use super::Loaded;
 use super::work::{BACKLOG_BYTES, Work};
+use super::{Consumed, Loaded};
 use crate::report::{Row, Target};
 
 const HIGHEST: &str = "batches, one at a time";
@@ -41,15 +41,18 @@ impl Measured {
 
     fn figures(&self, work: &str, loaded: &Loaded) -> Row {
         let mut detail = format!("{}; {} elections", loaded.phase.summary(self.work.batch()), loaded.elections);
-        if let Some(acks) = &loaded.acks {
+        if let Some(Consumed { acks, items }) = &loaded.consumed {
+            let sent = loaded.phase.calls.acknowledged * self.work.batch().items as u64;
             detail += &format!(
-                "; acks: p99 {:.0} ms, longest {:.0} ms, {}",
+                "; consumed {:.1}%, acks: p99 {:.0} ms, longest {:.0} ms, {}",
+                100.0 * *items as f64 / sent.max(1) as f64,
                 acks.ms(0.99),
                 acks.longest_ms(),
                 acks.troubles()
             );
         }
         detail += &format!("; others took {:.0}% of the machine", loaded.others * 100.0);
+        detail += &format!(", the hypervisor up to {:.0}% of ten seconds", loaded.most_stolen * 100.0);
         if let Some(reason) = &loaded.phase.ended_early {
             detail += &format!("; ended after {:.0} s: {reason}", loaded.phase.seconds);
         }
@@ -61,7 +64,7 @@ impl Measured {
         let loaded = &self.paced;
         let readings = &loaded.readings;
         let calls = &loaded.phase.calls;
-        let unknown = calls.unknown + loaded.acks.as_ref().map_or(0, |acks| acks.unknown);
+        let unknown = calls.unknown + loaded.consumed.as_ref().map_or(0, |consumed| consumed.acks.unknown);
         let gate = |figure: &str, value: f64, unit: &str, most: f64| {
             self.row(&format!("{PACED}: {figure}"), value, unit).target(Target::AtMost(most))
         };
@@ -88,7 +91,7 @@ mod tests {
 
     fn loaded(calls: Calls, elections: u64) -> Loaded {
         let phase = Phase { calls, seconds: 10.0, intervals: Vec::new(), ended_early: None };
-        Loaded { phase, acks: None, elections, readings: Readings::default(), others: 0.0 }
+        Loaded { phase, consumed: None, elections, readings: Readings::default(), others: 0.0, most_stolen: 0.0 }
     }
 
     fn missed(paced: Loaded) -> Vec<String> {
