@@ -1,8 +1,10 @@
 //! Turns commands into log entries: what arrives while an entry is on its way shares the next one.
 //!
 //! One proposer serves one leadership of one shard and proposes bound to it. Entries are begun one after the other, so the
-//! order of the queue is the order of the log. One is under way, and a second once there is enough for it; batching needs
-//! no timer, because an entry is as wide as a round trip is long.
+//! order of the queue is the order of the log. One is under way, and a second once there is enough for it. Commands that
+//! arrive during one round trip form the next entry. Only leases and acks may wait beyond that ([`anticipation`]).
+
+mod anticipation;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +18,11 @@ use conclave_types::limits::{MAX_BATCH_BYTES, MAX_BATCH_COMMANDS};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
+use self::anticipation::Anticipation;
 use crate::faults::OVERLOADED_RETRY;
 use crate::intake::Intake;
 use crate::level::AgreedLevel;
@@ -52,6 +55,18 @@ struct Proposal {
     room: OwnedSemaphorePermit,
     answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
     passage: Passage,
+}
+
+impl Proposal {
+    fn has_send(&self) -> bool {
+        let mut operations = self.commands.iter().map(|command| &command.operation);
+        operations.any(|operation| matches!(operation, Operation::SendItems { .. } | Operation::SendRun { .. }))
+    }
+
+    fn has_only_leases_and_acks(&self) -> bool {
+        let mut operations = self.commands.iter().map(|command| &command.operation);
+        operations.all(|operation| matches!(operation, Operation::LeaseItems { .. } | Operation::AckDeliveries { .. }))
+    }
 }
 
 /// The pending outcomes of commands that were queued together, in their order.
@@ -145,12 +160,16 @@ impl ProposerLoop {
     ) {
         let mut gathered = Gathered::default();
         let mut under_way = FuturesOrdered::new();
+        let mut anticipation = Anticipation::default();
         loop {
             let may_begin = match under_way.len() {
                 0 => !gathered.is_empty(),
                 others => others < ENTRIES_UNDER_WAY && gathered.fills_an_entry(),
             };
-            if may_begin {
+            let may_wait = may_begin && gathered.may_wait();
+            let wait_until = may_wait.then(|| anticipation.wait_until(Instant::now())).flatten();
+            if may_begin && wait_until.is_none() {
+                anticipation.entry_begun();
                 let stamp = Stamp { time: time.stamp(), level: level.now() };
                 let Some(entry) = begin(&group, term, stamp, &instruments, gathered.take()).await else { break };
                 under_way.push_back(entry.end(&instruments));
@@ -159,20 +178,26 @@ impl ProposerLoop {
             tokio::select! {
                 biased;
                 () = ended.cancelled() => break,
-                Some(leads) = under_way.next(), if !under_way.is_empty() => {
-                    if !leads {
-                        break;
-                    }
+                Some(took) = under_way.next(), if !under_way.is_empty() => {
+                    let Some(took) = took else { break };
+                    anticipation.entry_ended(took);
                 }
                 proposal = self.proposals.recv(), if !gathered.is_full() => {
                     let Some(proposal) = proposal else { break };
+                    let mut has_send = proposal.has_send();
                     gathered.add(proposal);
                     while !gathered.is_full()
                         && let Ok(next) = self.proposals.try_recv()
                     {
+                        has_send |= next.has_send();
                         gathered.add(next);
                     }
+                    if has_send {
+                        anticipation.send_arrived(Instant::now());
+                    }
                 }
+                // A branch that is switched off still makes its future, so the timer is made only when this is polled.
+                () = async { sleep_until(wait_until.unwrap_or_else(Instant::now)).await }, if wait_until.is_some() => {}
             }
         }
         self.room.close();
@@ -208,6 +233,11 @@ impl Gathered {
     /// Enough to begin another entry before the one under way has ended.
     fn fills_an_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
+    }
+
+    /// True for a small entry of only leases and acks.
+    fn may_wait(&self) -> bool {
+        !self.fills_an_entry() && !self.is_full() && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
     }
 
     fn add(&mut self, proposal: Proposal) {
@@ -271,24 +301,25 @@ struct Entry {
 }
 
 impl Entry {
-    /// Waits for its outcome and answers everybody in it. Returns whether the leadership still stands.
-    async fn end(self, instruments: &HostInstruments) -> bool {
+    /// Waits for its outcome and answers everybody in it. Returns the time it took, or none if the leadership is over.
+    async fn end(self, instruments: &HostInstruments) -> Option<Duration> {
         match self.proposed.outcome().await {
             Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
                 Ok(outcomes) => {
-                    instruments.entry_duration.record_time(self.begun.elapsed());
+                    let took = self.begun.elapsed();
+                    instruments.entry_duration.record_time(took);
                     answer(self.waiting, *outcomes);
-                    true
+                    Some(took)
                 }
                 Err(_) => {
                     error!("a reply of another kind came from the state machine");
                     refuse(self.waiting, &ProposeError::Unknown);
-                    false
+                    None
                 }
             },
             Err(failure) => {
                 refuse(self.waiting, &failure);
-                false
+                None
             }
         }
     }
@@ -376,6 +407,7 @@ fn labels(labels: &std::collections::BTreeMap<String, String>) -> usize {
 #[cfg(test)]
 mod tests {
     use conclave_room::{Advance, Origin};
+    use conclave_types::{RoomNumber, RoomUid, Slot};
 
     use super::*;
 
@@ -409,6 +441,25 @@ mod tests {
         assert_eq!(sizes(&gathered.take()), [SECOND_ENTRY_COMMANDS - 1, 1, rest]);
         assert_eq!(sizes(&gathered.take()), [2], "it begins the next entry");
         assert!(gathered.is_empty() && gathered.take().is_empty());
+    }
+
+    #[test]
+    fn only_a_small_entry_of_leases_and_acks_may_wait() {
+        let acks = |commands| {
+            let mut acks = proposal(commands);
+            let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };
+            let ack = || Operation::AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries: Vec::new() };
+            acks.commands.iter_mut().for_each(|command| command.operation = ack());
+            acks
+        };
+        let may_wait = |proposals: Vec<Proposal>| {
+            let mut gathered = Gathered::default();
+            proposals.into_iter().for_each(|proposal| gathered.add(proposal));
+            gathered.may_wait()
+        };
+        assert!(may_wait(vec![acks(1), acks(2)]));
+        assert!(!may_wait(vec![acks(1), proposal(1)]));
+        assert!(!may_wait(vec![acks(SECOND_ENTRY_COMMANDS)]));
     }
 
     #[test]

@@ -1,0 +1,133 @@
+//! Lets leases and acks wait briefly for a send that is about to arrive, so that they share its log entry.
+//!
+//! A sender with one call at a time and a consumer cause two or three small entries for each call, and a small entry costs
+//! as many messages and syncs as a large one. The next send also has to wait behind them.
+//!
+//! The next send is expected one interval after the last. Where that guess fails, as when the send depends on the delivery
+//! that is waiting, fewer and fewer entries wait.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Longest wait, in durations of the shard's last entry and in time. A reply and the next call take about one such duration.
+const WAIT_ENTRIES: u32 = 2;
+const MAX_WAIT: Duration = Duration::from_millis(10);
+/// Most entries that do not wait after a wait that was in vain.
+const MAX_PENALTY: u32 = 64;
+
+/// The recent sends and waits of one shard.
+#[derive(Default)]
+pub(super) struct Anticipation {
+    last_send: Option<Instant>,
+    next_send: Option<Instant>,
+    longest_wait: Duration,
+    waiting_until: Option<Instant>,
+    /// Grows faster with waits in vain than it shrinks with successful ones.
+    penalty: u32,
+    /// Entries that must still begin without waiting.
+    skipped_waits: u32,
+}
+
+impl Anticipation {
+    pub(super) fn send_arrived(&mut self, now: Instant) {
+        self.next_send = self.last_send.replace(now).map(|last| now + (now - last));
+        if self.waiting_until.take().is_some() {
+            self.penalty /= 2;
+        }
+    }
+
+    pub(super) fn entry_begun(&mut self) {
+        self.waiting_until = None;
+    }
+
+    pub(super) fn entry_ended(&mut self, took: Duration) {
+        self.longest_wait = MAX_WAIT.min(took * WAIT_ENTRIES);
+    }
+
+    /// Returns the time until which an entry of only leases and acks should wait, or none if it should begin now.
+    pub(super) fn wait_until(&mut self, now: Instant) -> Option<Instant> {
+        match self.waiting_until {
+            Some(until) if now < until => {}
+            Some(_) => {
+                self.waiting_until = None;
+                self.penalty = MAX_PENALTY.min(4 * self.penalty + 1);
+                self.skipped_waits = self.penalty;
+            }
+            None if !self.expects_send(now) => {}
+            None if self.skipped_waits > 0 => self.skipped_waits -= 1,
+            None => self.waiting_until = Some(now + self.longest_wait),
+        }
+        self.waiting_until
+    }
+
+    /// True when the next send is due within the longest wait, or overdue by less.
+    fn expects_send(&self, now: Instant) -> bool {
+        self.next_send.is_some_and(|next| next.max(now) - next.min(now) < self.longest_wait)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Returns the state after two sends, and the time at which the entry of the second ended.
+    fn after_sends(interval: Duration, entry: Duration) -> (Anticipation, Instant) {
+        let (mut anticipation, first) = (Anticipation::default(), Instant::now());
+        anticipation.send_arrived(first);
+        anticipation.send_arrived(first + interval);
+        anticipation.entry_ended(entry);
+        (anticipation, first + interval + entry)
+    }
+
+    #[test]
+    fn lease_waits_for_a_send_that_is_due_soon() {
+        let (mut anticipation, now) = after_sends(6 * MS, 3 * MS);
+        assert_eq!(anticipation.wait_until(now), Some(now + 6 * MS));
+        assert_eq!(anticipation.wait_until(now + MS), Some(now + 6 * MS), "later commands do not extend the wait");
+        assert_eq!(anticipation.wait_until(now + 6 * MS), None);
+    }
+
+    #[test]
+    fn lease_does_not_wait_when_sends_are_rare_or_have_stopped() {
+        assert_eq!(Anticipation::default().wait_until(Instant::now()), None);
+        let (mut rare, now) = after_sends(50 * MS, 3 * MS);
+        assert_eq!(rare.wait_until(now), None);
+        let (mut stopped, now) = after_sends(6 * MS, 3 * MS);
+        assert_eq!(stopped.wait_until(now + 50 * MS), None);
+    }
+
+    #[test]
+    fn slow_disk_does_not_lengthen_the_wait() {
+        let (mut anticipation, now) = after_sends(1_001 * MS, 1_000 * MS);
+        assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
+    }
+
+    /// Plays 1,000 sends at the same interval, each followed by a lease. Returns how many leases waited.
+    fn waits(is_in_vain: impl Fn(usize) -> bool) -> usize {
+        let (mut anticipation, mut now) = after_sends(3 * MS, MS);
+        let mut waits = 0;
+        for _ in 0..1_000 {
+            if let Some(until) = anticipation.wait_until(now + MS / 2) {
+                waits += 1;
+                if is_in_vain(waits) {
+                    assert_eq!(anticipation.wait_until(until), None);
+                }
+            }
+            now += 3 * MS;
+            anticipation.send_arrived(now - MS);
+            anticipation.entry_begun();
+        }
+        waits
+    }
+
+    #[test]
+    fn waits_become_rare_when_they_are_often_in_vain() {
+        assert_eq!(waits(|_| false), 1_000);
+        assert!(waits(|wait| wait % 10 == 0) > 850);
+        assert!(waits(|wait| wait % 2 == 0) < 50);
+        assert!(waits(|_| true) < 25);
+    }
+}
