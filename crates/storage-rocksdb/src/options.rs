@@ -27,7 +27,7 @@ const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
 /// Two such segments are in memtables while the first is flushed, and must stay below [`RocksOptions::slowdown_bytes`].
-const YOUNG_SEGMENT_FACTOR: u64 = 3;
+const YOUNG_SEGMENT_FACTOR: u64 = 5;
 
 /// Refill period of the limit on flushes and compactions, in microseconds.
 const BACKGROUND_TURN_US: i64 = 10_000;
@@ -41,7 +41,7 @@ pub struct RocksOptions {
     ///
     /// Small files are recycled soon, and so is memory, which is what makes them cheap (docs/adr/0022).
     pub lap_bytes: u64,
-    /// Age below which a segment goes on beyond that length, up to three times as long. Default 500 ms.
+    /// Age below which a segment goes on beyond that length, up to five times as long. Default 500 ms.
     ///
     /// Log entries and items that are consumed at once are deleted within some tens of milliseconds. A flush skips what is
     /// deleted, so a segment must last much longer than that, also when large items fill it quickly.
@@ -54,7 +54,7 @@ pub struct RocksOptions {
     /// took a seventh of the sends that two cores do. A read asks the filters of so many files at most.
     pub state_young_files: i32,
     /// Backlogs from which on clients are slowed, and at which they are refused: L0 files of all families, bytes in
-    /// memtables, and bytes that wait for compaction. Default 200 and 600 files, 128 and 288 MiB, 32 and 128 GiB.
+    /// memtables, and bytes that wait for compaction. Default 200 and 600 files, 192 and 352 MiB, 32 and 128 GiB.
     pub slowdown_files: i32,
     pub stop_files: i32,
     pub slowdown_bytes: u64,
@@ -94,8 +94,8 @@ impl Default for RocksOptions {
             state_young_files: 40,
             slowdown_files: 200,
             stop_files: 600,
-            slowdown_bytes: 128 * MIB as u64,
-            stop_bytes: 288 * MIB as u64,
+            slowdown_bytes: 192 * MIB as u64,
+            stop_bytes: 352 * MIB as u64,
             slowdown_compaction_bytes: 32 * GIB,
             stop_compaction_bytes: 128 * GIB,
             state_prefix_bytes: 13,

@@ -39,7 +39,7 @@ const FILES: u64 = 3;
 /// Records that wait in memory beyond this are written without a sync, if no sync runs.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// A file that grew beyond this while the disk was behind is cut to it when it is used again.
-const MAX_KEPT_BYTES: u64 = 64 << 20;
+const MAX_KEPT_BYTES: u64 = 96 << 20;
 /// The next segment begins with what waits: its checksums are made anew while writers wait. With more than this the present
 /// segment goes on.
 const MAX_MOVED_BYTES: usize = 32 << 20;

@@ -185,8 +185,8 @@ fn first_segment_bytes(lap_bytes: u64, min_segment_age: Duration) -> u64 {
 }
 
 #[test]
-fn young_segment_grows_to_three_times_the_length_of_an_old_one() {
+fn young_segment_grows_to_five_times_the_length_of_an_old_one() {
     const LENGTH: u64 = 16 << 10;
     assert_eq!(first_segment_bytes(LENGTH, Duration::ZERO) / LENGTH, 1);
-    assert_eq!(first_segment_bytes(LENGTH, Duration::MAX) / LENGTH, 3);
+    assert_eq!(first_segment_bytes(LENGTH, Duration::MAX) / LENGTH, 5);
 }
