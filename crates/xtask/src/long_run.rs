@@ -37,7 +37,7 @@ pub struct LongRun<'a> {
     pub command: String,
 }
 
-/// Builds what the run needs, runs it, and writes `tests/reports/<date>-<title>.md`.
+/// Builds what the run needs, runs it, and overwrites `tests/reports/<title>.md`.
 pub fn run(cargo: &Cargo, run: &LongRun<'_>) -> Result<ExitCode> {
     let commit = commit(cargo.root())?;
     let product = if run.needs_product { Some(cargo.build_product()?) } else { None };
@@ -79,7 +79,7 @@ fn write(root: &Path, run: &LongRun<'_>, counted: &Path, facts: &[(&str, &str)],
     text += &format!("\n{body}");
     let folder = root.join(REPORTS);
     std::fs::create_dir_all(&folder)?;
-    let path = folder.join(format!("{date}-{}.md", run.title));
+    let path = folder.join(format!("{}.md", run.title));
     std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
 }

@@ -123,7 +123,7 @@ fn write_report(cargo: &Cargo, findings: &str) -> Result<()> {
     let (date, commit) = (printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?, commit(cargo.root())?);
     let folder = cargo.root().join(REPORTS);
     std::fs::create_dir_all(&folder)?;
-    let path = folder.join(format!("{date}-mutations.md"));
+    let path = folder.join("mutations.md");
     let text = format!("# mutations, {date}\n\n`cargo xtask mutations`\n\n- commit: {commit}\n\n{findings}");
     std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     println!("written to {}", path.display());
