@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use rocksdb::WaitForCompactOptions;
 
 use super::*;
@@ -94,9 +96,9 @@ fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
             engine.sync().unwrap();
         }
     }
-    assert!(begun.elapsed() < std::time::Duration::from_secs(60), "flushes take four minutes");
+    assert!(begun.elapsed() < Duration::from_secs(60), "flushes take four minutes");
     while engine.pressure() < 1.0 {
-        assert!(begun.elapsed() < std::time::Duration::from_secs(60), "16 MiB are not flushed");
+        assert!(begun.elapsed() < Duration::from_secs(60), "16 MiB are not flushed");
         std::thread::yield_now();
     }
     // Closing it would flush all that.
