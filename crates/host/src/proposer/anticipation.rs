@@ -13,8 +13,8 @@ use tokio::time::Instant;
 /// Longest wait, in durations of the shard's last entry and in time. A reply and the next call take about one such duration.
 const WAIT_ENTRIES: u32 = 2;
 const MAX_WAIT: Duration = Duration::from_millis(10);
-/// Most entries that do not wait after a wait that was in vain.
-const MAX_PENALTY: u32 = 64;
+/// After a wait that was in vain, half as many entries as the penalty do not wait.
+const MAX_PENALTY: u32 = 128;
 
 /// The recent sends and waits of one shard.
 #[derive(Default)]
@@ -51,8 +51,8 @@ impl Anticipation {
             Some(until) if now < until => {}
             Some(_) => {
                 self.waiting_until = None;
-                self.penalty = MAX_PENALTY.min(4 * self.penalty + 1);
-                self.skipped_waits = self.penalty;
+                self.penalty = MAX_PENALTY.min(4 * self.penalty + 2);
+                self.skipped_waits = self.penalty / 2;
             }
             None if !self.expects_send(now) => {}
             None if self.skipped_waits > 0 => self.skipped_waits -= 1,
