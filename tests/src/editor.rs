@@ -129,6 +129,7 @@ pub async fn type_as(
 
 /// Where a reader has its document from.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a test has a few readers, and never moves them")]
 pub enum Source {
     Session(Subscription),
     Stream(EventStream<OpenDocumentRequest>),

@@ -42,7 +42,7 @@ impl Part {
         let bytes = match page_bytes as usize {
             0 if page_token.is_empty() => return Ok(Part::Whole),
             0 => MAX_JSON_BYTES,
-            ..MIN_PAGE_BYTES => return Err(Fault::field_invalid("page_bytes", "must be 0, or 1024 and more")),
+            1..MIN_PAGE_BYTES => return Err(Fault::field_invalid("page_bytes", "must be 0, or 1024 and more")),
             bytes => bytes.min(MAX_JSON_BYTES),
         };
         if page_token.is_empty() {

@@ -37,7 +37,7 @@ impl ConsumerRecord {
     /// Returns where the consumer's leases are. They may be anywhere if the record does not say it.
     pub fn ranges(&self, header: &QueueHeader) -> Vec<Range<u64>> {
         if self.items.is_empty() {
-            vec![header.leased_from..header.last_item + 1]
+            std::iter::once(header.leased_from..header.last_item + 1).collect()
         } else {
             self.items.iter().cloned().collect()
         }

@@ -40,7 +40,7 @@ impl<'a> Variables<'a> {
     /// The value of a variable as `parse` reads it.
     pub fn parsed<T>(&mut self, name: &str, parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
         let value = self.get(name)?;
-        parse(value).inspect_err(|rule| self.ignore(name, value, *rule)).ok()
+        parse(value).inspect_err(|rule| self.ignore(name, value, rule)).ok()
     }
 
     /// The first value of several variables that is understood.
