@@ -110,7 +110,10 @@ impl World {
             network: wire::network(trace.clone()),
             trace: trace.clone(),
         });
-        let folders = tempfile::Builder::new().prefix("conclave-simulation-").tempdir_in(fast_folder())?;
+        // Under the simulated clock all processes try the same names. After three that are taken, tempfile draws from the
+        // seeded random numbers, and the run would depend on what else runs on the machine.
+        let prefix = format!("conclave-simulation-{:010}-", std::process::id());
+        let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(fast_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
         let mut machines = Vec::new();
         for (host, name) in hosts.iter().enumerate() {
