@@ -423,7 +423,8 @@ proptest! {
         let whole = [vec![json!({"op": "add", "path": "/r", "value": start})], steps].concat();
         let patch: json_patch::Patch = serde_json::from_value(json!(whole)).unwrap();
         let mut plain = json!({});
-        let expected = json_patch::patch(&mut plain, &patch);
+        // Without its undo, which panics after some moves. Only the result of a success is looked at.
+        let expected = json_patch::patch_unsafe(&mut plain, &patch);
         let mut desk = Desk::default();
         let done = desk.patch(&json!(whole));
         prop_assert_eq!(done.is_ok(), expected.is_ok(), "{} {:?} {:?}", json!(whole), done, expected);
