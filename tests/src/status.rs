@@ -8,6 +8,7 @@ use conclave_cluster::{ClusterToken, Replica, proof};
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
 use conclave_proto::internal::v1::{GetHostStatusRequest, GetHostStatusResponse, ShardStatus};
 use conclave_types::NodeUuid;
+use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Endpoint;
 
@@ -15,6 +16,9 @@ use crate::cluster::{CLUSTER_TOKEN, Cluster};
 
 /// One answer of a host that runs.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// Followers learn of a commit up to 100 ms after the leader, so under load they are never level with it at one moment.
+const FOLLOWERS_APPLY_WITHIN: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(50);
 
 pub async fn of_host(cluster: &Cluster, host: usize) -> Result<GetHostStatusResponse> {
     let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
@@ -34,13 +38,23 @@ pub async fn of_host(cluster: &Cluster, host: usize) -> Result<GetHostStatusResp
 pub async fn whole(cluster: &Cluster) -> Result<()> {
     // How far each group had come somewhere, then how far each replica is now: none may be behind what was there before.
     let reached = furthest(&groups(cluster).await?);
+    let deadline = Instant::now() + FOLLOWERS_APPLY_WITHIN;
+    loop {
+        match all_agree(cluster, &reached).await {
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL).await,
+            verdict => return verdict,
+        }
+    }
+}
+
+async fn all_agree(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> Result<()> {
     let now = groups(cluster).await?;
     let table = cluster.table().await?;
     for (id, shard) in table.shards() {
         let group = Some(u32::from(id.0));
-        agree(&shard.replicas, group, &now, &reached).with_context(|| format!("shard {}", id.0))?;
+        agree(&shard.replicas, group, &now, reached).with_context(|| format!("shard {}", id.0))?;
     }
-    agree(&table.meta_replicas, None, &now, &reached).context("the metadata group")
+    agree(&table.meta_replicas, None, &now, reached).context("the metadata group")
 }
 
 /// Where the log of the only shard ends, by the host that has most of it.
