@@ -55,7 +55,7 @@ impl Default for SessionOptions {
     }
 }
 
-/// An open session. Dropping it ends the stream at once; [`Session::close`] lets replies arrive first.
+/// An open session. Dropping it resets the stream at once; [`Session::close`] lets replies arrive first.
 #[derive(Debug)]
 pub struct Session {
     shared: Arc<Shared>,
@@ -283,7 +283,7 @@ impl Drop for Session {
         if let Some(driver) = self.driver.take() {
             driver.abort();
             // Ends the stream's other half, which the connection would keep.
-            self.shared.finish(ClientError::closed());
+            self.shared.break_off();
         }
     }
 }
@@ -316,5 +316,16 @@ mod tests {
             Poll::Ready(replies.iter_mut().map(|reply| Pin::new(reply).poll(context)).filter(Poll::is_ready).count())
         });
         assert_eq!(taken.await, 1_000);
+    }
+
+    #[tokio::test]
+    async fn stream_of_a_dropped_session_is_reset_and_not_ended() {
+        let shared = Arc::new(Shared::new(WindowLimits { frames: 1, bytes: 1 }));
+        let mut frames = shared.begin("rooms/a");
+        let hello = futures::StreamExt::next(&mut frames).await;
+        assert!(matches!(hello, Some(codec::Sent::Frame(_))));
+        shared.break_off();
+        let last = futures::StreamExt::next(&mut frames).await;
+        assert!(matches!(last, Some(codec::Sent::Abandoned)));
     }
 }

@@ -299,6 +299,12 @@ impl Shared {
         state.closing && state.window.is_idle()
     }
 
+    /// Ends the session and resets its stream. A stream that ends in order would make the participant leave at once.
+    pub fn break_off(&self) {
+        self.state.lock().streams += 1;
+        self.finish(ClientError::closed());
+    }
+
     /// The session is over: every frame without a reply fails, every subscription ends.
     pub fn finish(&self, error: ClientError) {
         let mut state = self.state.lock();
@@ -371,11 +377,11 @@ impl Stream for FrameStream {
             return Poll::Ready(Some(Sent::Frame(hello)));
         }
         let mut state = self.shared.state.lock();
-        if state.over.is_some() {
-            return Poll::Ready(None);
-        }
         if state.streams != self.number {
             return Poll::Ready(Some(Sent::Abandoned));
+        }
+        if state.over.is_some() {
+            return Poll::Ready(None);
         }
         if state.stream == Some(self.number) {
             if let Some(frame) = state.next() {
