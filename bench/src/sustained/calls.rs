@@ -45,6 +45,8 @@ impl From<ClientError> for Failure {
 pub struct Calls {
     /// From the intended time to the last answer, with the delays between repetitions.
     pub latency_us: Histogram<u64>,
+    /// From the first attempt to the last answer: what the cluster took, without the wait for earlier calls of the client.
+    pub answered_us: Histogram<u64>,
     pub acknowledged: u64,
     /// Refusals with `OVERLOADED`; one call may have several.
     pub overloaded: u64,
@@ -58,8 +60,10 @@ pub struct Calls {
 
 impl Default for Calls {
     fn default() -> Calls {
+        let empty = Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are in order");
         Calls {
-            latency_us: Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are in order"),
+            latency_us: empty.clone(),
+            answered_us: empty,
             acknowledged: 0,
             overloaded: 0,
             unknown: 0,
@@ -107,6 +111,7 @@ impl Calls {
 
     pub fn add(&mut self, other: &Calls) {
         self.latency_us.add(&other.latency_us).expect("the bounds are the same");
+        self.answered_us.add(&other.answered_us).expect("the bounds are the same");
         self.acknowledged += other.acknowledged;
         self.overloaded += other.overloaded;
         self.unknown += other.unknown;
@@ -124,6 +129,11 @@ impl Calls {
 
     pub fn longest_ms(&self) -> f64 {
         self.latency_us.max() as f64 / 1e3
+    }
+
+    /// Time from the first attempt to the last answer at a quantile, in milliseconds.
+    pub fn answered_ms(&self, quantile: f64) -> f64 {
+        self.answered_us.value_at_quantile(quantile) as f64 / 1e3
     }
 
     /// Counts of everything but acknowledgements, as text.
@@ -145,11 +155,14 @@ pub async fn call<T, F>(calls: &Mutex<Calls>, due: Instant, until: Instant, atte
 where
     F: Future<Output = Result<T, Failure>>,
 {
+    let begun = Instant::now();
+    let answered = || calls.lock().answered_us.saturating_record(begun.elapsed().as_micros() as u64);
     loop {
         let answer = timeout(CALL_WITHIN, attempt()).await;
         let answer = answer.unwrap_or_else(|_| Err(Failure::OutcomeUnknown(format!("no answer in {CALL_WITHIN:?}"))));
         match answer {
             Ok(answer) => {
+                answered();
                 calls.lock().acknowledge(due.elapsed());
                 return Some(answer);
             }
@@ -157,12 +170,14 @@ where
                 calls.lock().overloaded += 1;
                 let delay = delay.max(SHORTEST_DELAY);
                 if Instant::now() + delay >= until {
+                    answered();
                     calls.lock().give_up(due.elapsed());
                     return None;
                 }
                 sleep(delay).await;
             }
             Err(failure) => {
+                answered();
                 calls.lock().fail(due.elapsed(), failure);
                 sleep(AFTER_FAILURE).await;
                 return None;
@@ -198,6 +213,7 @@ mod tests {
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (1, 1, 0));
         assert!(calls.longest_ms() >= 300.0, "{}", calls.longest_ms());
+        assert!(calls.answered_ms(1.0) >= 300.0, "{}", calls.answered_ms(1.0));
     }
 
     #[tokio::test(start_paused = true)]

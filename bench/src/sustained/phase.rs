@@ -71,6 +71,7 @@ impl fmt::Display for Interval {
             calls.ms(0.99),
             calls.longest_ms()
         )?;
+        write!(f, " ({:.0} and {:.0} from their start)", calls.answered_ms(0.99), calls.answered_ms(1.0))?;
         write!(f, ", {}", calls.troubles())
     }
 }
@@ -280,6 +281,7 @@ mod tests {
         let calls = shared.calls.lock();
         assert_eq!(calls.acknowledged, 2);
         assert!(calls.longest_ms() >= 2_000.0, "{}", calls.longest_ms());
+        assert!((1_000.0..1_100.0).contains(&calls.answered_ms(1.0)), "{}", calls.answered_ms(1.0));
     }
 
     #[tokio::test(start_paused = true)]

@@ -71,6 +71,8 @@ impl Measured {
         vec![
             gate("p99", calls.ms(0.99), "ms", P99_MS),
             gate("longest", calls.longest_ms(), "ms", LONGEST_MS),
+            gate("p99 from the start of a call", calls.answered_ms(0.99), "ms", P99_MS),
+            gate("longest from the start of a call", calls.answered_ms(1.0), "ms", LONGEST_MS),
             gate("elections", loaded.elections as f64, "", 0.0),
             gate("unknown outcomes", unknown as f64, "", 0.0),
             gate("memory of a host, peak", readings.memory_peak_mib, "MiB", MEMORY_MIB),
@@ -113,6 +115,17 @@ mod tests {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(5)));
         calls.fail(Duration::from_secs(2), Failure::OutcomeUnknown("the leader was lost".to_owned()));
-        assert_eq!(missed(loaded(calls, 1)), ["longest", "elections", "unknown outcomes"]);
+        calls.answered_us.record(2_000_000).unwrap();
+        calls.answered_us.record_n(5_000, 1_000).unwrap();
+        let expected = ["longest", "longest from the start of a call", "elections", "unknown outcomes"];
+        assert_eq!(missed(loaded(calls, 1)), expected);
+    }
+
+    #[test]
+    fn clients_behind_their_schedule_miss_only_the_gates_that_count_from_the_due_time() {
+        let mut calls = Calls::default();
+        (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(300)));
+        calls.answered_us.record_n(20_000, 1_000).unwrap();
+        assert_eq!(missed(loaded(calls, 0)), ["p99", "longest"]);
     }
 }

@@ -24,7 +24,7 @@ struct Panel {
     /// Second at which the fixed rate began.
     paced_from: f64,
     seconds: f64,
-    lines: [(&'static str, Vec<(f64, f64)>); 3],
+    lines: [(&'static str, Vec<(f64, f64)>); 4],
 }
 
 /// Writes `<folder>/<name>.svg`.
@@ -56,6 +56,7 @@ impl Panel {
                 ("p50", line(|interval| interval.calls.ms(0.5))),
                 ("p99", line(|interval| interval.calls.ms(0.99))),
                 ("longest", line(|interval| interval.calls.longest_ms())),
+                ("longest from its start", line(|interval| interval.calls.answered_ms(1.0))),
             ],
         }
     }
@@ -111,7 +112,7 @@ mod tests {
             title: title.to_owned(),
             paced_from: 60.0,
             seconds: 180.0,
-            lines: ["p50", "p99", "longest"].map(|name| (name, vec![(10.0, 2.0), (70.0, 4.0)])),
+            lines: ["p50", "p99", "longest", "own"].map(|name| (name, vec![(10.0, 2.0), (70.0, 4.0)])),
         };
         let svg = svg(&[panel("128Bx1"), panel("64KiBx8"), panel("backlog")]).unwrap();
         for text in ["128Bx1: highest", "64KiBx8: highest", "backlog: highest", "longest", "seconds"] {
