@@ -207,6 +207,23 @@ impl Cargo {
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
+    /// Builds the binary `conclave` of another checkout below `output`, and returns its path.
+    ///
+    /// Third-party crates are shared with this workspace. Cargo runs here, so that the other's configuration does not change
+    /// how RocksDB is built.
+    pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
+        let mut command = self.command_with(&[], "build");
+        command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
+        command.arg("--manifest-path").arg(source.join("Cargo.toml"));
+        command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
+        // The crates of both checkouts would have the same files in the target directory. With a wrapper, even one that does
+        // nothing, cargo gives those of a workspace other names.
+        command.env("RUSTC_WORKSPACE_WRAPPER", "env");
+        let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
+        self.remember()?;
+        artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
+    }
+
     /// Builds the comparison with other systems and returns its path.
     pub fn build_comparison(&self) -> Result<PathBuf> {
         let mut command = self.command("build");

@@ -1,7 +1,7 @@
 //! `cargo xtask released`: the first released version, built once from the history and kept beside the target directory.
 //!
-//! The suite `upgrade` begins with it. It has a target directory of its own, so that neither version builds the other anew;
-//! what RocksDB's C++ is compiled to comes from ccache where that is installed.
+//! The suite `upgrade` begins with it, and benchmarks compare with it. It shares the third-party crates with the present
+//! version, RocksDB among them, so it takes minutes once that is built.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -45,11 +45,7 @@ fn build(cargo: &Cargo, binary: &Path) -> Result<()> {
     let mut checkout = Command::new("git");
     checkout.arg("-C").arg(&source).args(["checkout", "--quiet", COMMIT]);
     done(checkout, "git checkout")?;
-    let mut build = cargo.command("build");
-    build.args(["--release", "--locked", "--package", "conclave-cli", "--bin", "conclave"]);
-    build.current_dir(&source).env("CARGO_TARGET_DIR", folder.join("target"));
-    done(build, "the released version")?;
-    let (built, next) = (folder.join("target/release/conclave"), folder.join("conclave.next"));
+    let (built, next) = (cargo.build_other_checkout(&source, &folder.join("target"))?, folder.join("conclave.next"));
     std::fs::copy(built, &next).and_then(|_| std::fs::rename(&next, binary)).context("cannot keep the binary")?;
     std::fs::remove_dir_all(&folder).context("cannot remove what it was built from")
 }
