@@ -1,5 +1,6 @@
 //! The cluster that is measured, and the rounds of a measurement.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -62,7 +63,15 @@ pub struct Bench {
 
 impl Bench {
     pub async fn start() -> Result<Bench> {
-        let cluster = Cluster::start(HOSTS, SHARDS).await?;
+        Bench::on(Cluster::start(HOSTS, SHARDS).await?).await
+    }
+
+    /// As [`Bench::start`], with another build than the product.
+    pub async fn start_built(binary: PathBuf) -> Result<Bench> {
+        Bench::on(Cluster::start_built(HOSTS, SHARDS, binary)?).await
+    }
+
+    async fn on(cluster: Cluster) -> Result<Bench> {
         let token = cluster.token(PARTICIPANT).await?;
         let hosts = (0..HOSTS).map(|host| HostStatus::of(cluster.host_address(host))).collect::<Result<_>>()?;
         let bench = Bench { cluster, hosts, token };

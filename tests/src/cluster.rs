@@ -60,17 +60,27 @@ impl Cluster {
 
     /// As [`Cluster::start`], and every process finds these in its environment.
     pub async fn start_with(hosts: usize, shards: u16, environment: &[(&str, &str)]) -> Result<Cluster> {
-        let environment: Vec<_> = environment.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        let environment = environment.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        Cluster::start_alike(hosts, shards, Place { environment, ..Place::default() })
+    }
+
+    /// As [`Cluster::start`], with hosts and a gateway of another build than the product.
+    pub fn start_built(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
+        Cluster::start_alike(hosts, shards, Place { binary: Some(binary), ..Place::default() })
+    }
+
+    /// Starts every node with the binary and the environment of `common`.
+    fn start_alike(hosts: usize, shards: u16, common: Place) -> Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let host = |index: usize| {
             let data = folder.path().join(format!("host-{index}"));
-            Ok(Place { address: free_address()?, data, environment: environment.clone(), ..Place::default() })
+            Ok(Place { address: free_address()?, data, ..common.clone() })
         };
         let hosts = (0..hosts).map(host).collect::<Result<Vec<Place>>>()?;
         // As `dev` has it.
         let page = ("CONCLAVE_GATEWAY_PAGE".to_owned(), "true".to_owned());
-        let edge = environment.iter().cloned().chain([page]).collect();
-        let gateway = Place { address: free_address()?, environment: edge, ..Place::default() };
+        let mut gateway = Place { address: free_address()?, ..common };
+        gateway.environment.push(page);
         Cluster::start_at(folder, hosts, gateway, shards)
     }
 

@@ -76,6 +76,7 @@ pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
 async fn turn(system: System) -> Result<Vec<Round>> {
     match system {
         System::Ours => works(Ours::start().await?).await,
+        System::Before => works(Ours::before().await?).await,
         System::Nats(fsync) => works(Nats::start(fsync).await?).await,
         System::RabbitMq => works(RabbitMq::start().await?).await,
     }
@@ -146,7 +147,7 @@ fn figures(place: usize, work: Work, turns: &Works) -> Vec<Row> {
     }
     rows.extend(round.processor_costs(title, &config, &Budget::default()));
     rows.extend(round.disk_costs(title, &config));
-    if turns.system == System::Ours {
+    if matches!(turns.system, System::Ours | System::Before) {
         rows.extend(round.store_costs(title, &config, &Budget::default()));
     }
     let (name, version, fsync) = (turns.system.name(), turns.system.version(), turns.system.fsync());

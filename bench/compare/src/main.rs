@@ -7,6 +7,7 @@
 //! able to do; [`yjs`] has works of its own.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
+mod before;
 mod cluster;
 mod comparison;
 mod nats;
@@ -20,7 +21,7 @@ mod yjs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use conclave_bench::{RESULTS, report, stop};
 
 use crate::nats::Fsync;
@@ -32,6 +33,8 @@ cargo xtask bench nats sustained
                              the same three with batches of 128 B to 64 KiB items by eight clients, 30 s each
 cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
+
+With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
 
 /// One thread, as for our own figures; the peers' clients may have threads of their own.
@@ -48,19 +51,29 @@ async fn main() -> ExitCode {
 }
 
 async fn run(what: &str) -> Result<()> {
-    if what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained") {
+    let is_sustained = what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained");
+    if before::is_asked() {
+        before::binary()?;
+        ensure!(!is_sustained && what != "rabbitmq", "only `nats` and `yjs` compare with an earlier build\n\n{USAGE}");
+    }
+    if is_sustained {
         let rows = sustained::run().await?;
         let path = report::publish_undated(Path::new(RESULTS), "nats-sustained", &rows)?;
         println!("\n{}\n{}", report::machine(), path.display());
         return Ok(());
     }
     let rows = match what {
+        "nats" if before::is_asked() => comparison::run(&[System::Before]).await?,
         "nats" => comparison::run(&[System::Nats(Fsync::AsItComes), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
-    let path = report::publish(Path::new(RESULTS), what, &rows)?;
+    let path = if before::is_asked() {
+        report::publish_undated(Path::new(RESULTS), &format!("{what}-before"), &rows)?
+    } else {
+        report::publish(Path::new(RESULTS), what, &rows)?
+    };
     println!("\n{}\n{}", report::machine(), path.display());
     Ok(())
 }

@@ -6,6 +6,7 @@ use conclave_bench::load::Payload;
 use conclave_bench::probe::Round;
 use conclave_bench::{receive, send};
 
+use crate::before;
 use crate::cluster::Cluster;
 
 pub struct Ours {
@@ -15,6 +16,10 @@ pub struct Ours {
 impl Ours {
     pub async fn start() -> Result<Ours> {
         Ok(Ours { bench: Bench::start().await? })
+    }
+
+    pub async fn before() -> Result<Ours> {
+        Ok(Ours { bench: Bench::start_built(before::binary()?).await? })
     }
 }
 

@@ -71,7 +71,7 @@ async fn turn(system: System) -> Result<Vec<Sent>> {
     match system {
         System::Ours => Box::pin(all_sizes(Bench::start().await?)).await,
         System::Nats(fsync) => Box::pin(all_sizes(Nats::start(fsync).await?)).await,
-        System::RabbitMq => anyhow::bail!("only NATS is compared in this"),
+        System::Before | System::RabbitMq => anyhow::bail!("only NATS is compared in this"),
     }
 }
 

@@ -4,12 +4,14 @@ use conclave_bench::report::{OURS, Target};
 use conclave_bench::{receive, send};
 
 use crate::nats::{self, Fsync};
-use crate::rabbitmq;
+use crate::{before, rabbitmq};
 
 /// Who does the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
     Ours,
+    /// An earlier build of ours.
+    Before,
     Nats(Fsync),
     RabbitMq,
 }
@@ -35,6 +37,7 @@ impl System {
     pub fn name(self) -> &'static str {
         match self {
             System::Ours => OURS,
+            System::Before => before::NAME,
             System::Nats(Fsync::AsItComes) => "nats",
             System::Nats(Fsync::Always) => "nats, synced",
             System::RabbitMq => "rabbitmq",
@@ -44,6 +47,7 @@ impl System {
     pub fn version(self) -> String {
         match self {
             System::Ours => env!("CARGO_PKG_VERSION").to_owned(),
+            System::Before => before::version().unwrap_or_default(),
             System::Nats(_) => nats::version().unwrap_or_default(),
             System::RabbitMq => rabbitmq::version().unwrap_or_default(),
         }
@@ -52,7 +56,7 @@ impl System {
     /// What is synced before a write is acknowledged.
     pub fn fsync(self) -> &'static str {
         match self {
-            System::Ours => "majority",
+            System::Ours | System::Before => "majority",
             System::Nats(Fsync::AsItComes) => "none; every 2 minutes",
             System::Nats(Fsync::Always) => "majority, sync_interval: always",
             System::RabbitMq => "majority",
@@ -93,6 +97,7 @@ impl Work {
     /// What ours should be, as a ratio to the peer's.
     pub fn gate(self, peer: System) -> Option<Target> {
         match (peer, self) {
+            (System::Before, work) => Some(if work.is_sequential() { before::LATENCY } else { before::RATE }),
             (System::Nats(Fsync::AsItComes), Work::Receive) => Some(Target::AtLeast(1.5)),
             (System::Nats(Fsync::AsItComes), work) if !work.is_sequential() => Some(Target::AtLeast(1.0)),
             (System::RabbitMq, Work::Send { clients: 1, window: 1 }) => Some(Target::AtMost(1.0)),

@@ -15,9 +15,11 @@ mod update;
 mod work;
 
 use anyhow::{Context, Result, ensure};
+use conclave_bench::bench::Bench;
 use conclave_bench::probe::Round;
 use conclave_bench::report::Row;
 
+use crate::before;
 use crate::comparison::{self, ROUNDS};
 use broadcast::Pace;
 use client::Client;
@@ -57,7 +59,11 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     }
     let asked = if groups.is_empty() { GROUPS.map(str::to_owned).to_vec() } else { groups.to_vec() };
     let setting = Setting { kit: Kit::find()?, paper: Paper::load()?, asked };
-    let order = [System::Hocuspocus, System::Ours, System::YWebsocket];
+    let order = if before::is_asked() {
+        vec![System::Before, System::Ours]
+    } else {
+        vec![System::Hocuspocus, System::Ours, System::YWebsocket]
+    };
     let turns = comparison::in_turn(ROUNDS, &order, System::name, async |system| turn(system, &setting).await).await?;
     let (ours, peers): (Vec<_>, Vec<_>) = turns.into_iter().partition(|turns| turns.system == System::Ours);
     Ok(rows::rows(&ours[0], &peers, &setting.kit))
@@ -67,7 +73,8 @@ async fn turn(system: System, setting: &Setting) -> Result<Turn> {
     match system {
         System::Hocuspocus => Box::pin(setting.works(system, &Peer::hocuspocus(&setting.kit).await?)).await,
         System::YWebsocket => Box::pin(setting.works(system, &Peer::y_websocket(&setting.kit).await?)).await,
-        System::Ours => Box::pin(setting.ours()).await,
+        System::Ours => Box::pin(setting.ours(Bench::start().await?)).await,
+        System::Before => Box::pin(setting.ours(Bench::start_built(before::binary()?).await?)).await,
     }
 }
 
@@ -106,8 +113,8 @@ impl Setting {
         }
     }
 
-    async fn ours(&self) -> Result<Turn> {
-        let mut ours = Ours::start().await?;
+    async fn ours(&self, bench: Bench) -> Result<Turn> {
+        let mut ours = Ours::on(bench).await?;
         let mut turn = self.works(System::Ours, &ours).await?;
         if self.wants("paper") {
             turn.rounds.push((Work::Grpc, ours.grpc(&self.paper).await.context(Work::Grpc.title())?));

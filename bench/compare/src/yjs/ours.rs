@@ -47,8 +47,7 @@ pub struct Memory {
 }
 
 impl Ours {
-    pub async fn start() -> Result<Ours> {
-        let bench = Bench::start().await?;
+    pub async fn on(bench: Bench) -> Result<Ours> {
         bench.cluster.client_with_room("bench", ROOM).await?;
         let token = bench.cluster.token("bench").await?;
         Ok(Ours { bench, token })

@@ -5,11 +5,14 @@ use conclave_bench::report::{OURS, Target};
 
 use super::sites::Kit;
 use super::{broadcast, ours, paper, providers};
+use crate::before;
 
 /// Who does the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
     Ours,
+    /// An earlier build of ours.
+    Before,
     Hocuspocus,
     YWebsocket,
 }
@@ -60,6 +63,7 @@ impl System {
     pub fn name(self) -> &'static str {
         match self {
             System::Ours => OURS,
+            System::Before => before::NAME,
             System::Hocuspocus => "hocuspocus",
             System::YWebsocket => "y-websocket",
         }
@@ -68,6 +72,7 @@ impl System {
     pub fn version(self, kit: &Kit) -> String {
         match self {
             System::Ours => env!("CARGO_PKG_VERSION").to_owned(),
+            System::Before => before::version().unwrap_or_default(),
             System::Hocuspocus => kit.version("@hocuspocus/server").unwrap_or_default(),
             System::YWebsocket => kit.version("@y/websocket-server").unwrap_or_default(),
         }
@@ -76,7 +81,7 @@ impl System {
     /// What is synced before an update is told to others.
     pub fn fsync(self) -> &'static str {
         match self {
-            System::Ours => "majority",
+            System::Ours | System::Before => "majority",
             System::Hocuspocus => "none; SQLite when nothing came for 2 s, or after 10 s",
             System::YWebsocket => "none; kept in memory",
         }
@@ -177,6 +182,8 @@ impl Work {
     /// What ours should be, as a ratio to the peer's.
     pub fn gate(self, figure: Figure, peer: System) -> Option<Target> {
         match (self, figure, peer) {
+            (_, Figure::Rate, System::Before) => Some(before::RATE),
+            (_, Figure::P50 | Figure::P99, System::Before) => Some(before::LATENCY),
             (Work::Steady { peers: 100 }, Figure::P99, System::Hocuspocus) => Some(Target::AtMost(2.0)),
             (Work::Saturated { .. }, _, System::Hocuspocus) => Some(Target::AtLeast(1.0)),
             (Work::Saturated { .. }, _, System::YWebsocket) => Some(Target::AtLeast(3.0)),
