@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use conclave_client::{Client, ClientError};
+use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::on_site;
 use conclave_tests::node::say_skipped;
@@ -15,6 +17,7 @@ use conclave_workload::checks::{Demand, judge};
 use conclave_workload::dice::seed_of_run;
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
+use prost::encoding::encode_varint;
 
 const RELEASED: &str = "CONCLAVE_RELEASED_BIN";
 const HOSTS: usize = 3;
@@ -26,15 +29,27 @@ const OPERATIONS_A_STEP: u64 = 20;
 const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 /// For which each mixture is loaded once it is whole.
 const MIXED_FOR: Duration = Duration::from_secs(5);
+const THREAD: &str = "rooms/forum/documents/thread";
+/// The released version accepts any number, and reads 256.
+const REPLIES: u64 = 300;
 
 #[test]
 fn a_cluster_is_upgraded_host_by_host_under_load() {
-    let name = "a_cluster_is_upgraded_host_by_host_under_load";
+    on_released("a_cluster_is_upgraded_host_by_host_under_load", upgrade);
+}
+
+#[test]
+fn a_thread_that_the_release_could_not_read_opens_and_is_repaired() {
+    on_released("a_thread_that_the_release_could_not_read_opens_and_is_repaired", read_deep_thread);
+}
+
+/// Runs a test on hosts of the released version.
+fn on_released(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
     let Some(released) = std::env::var_os(RELEASED).map(PathBuf::from) else {
         return say_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
     };
     let layout = Layout::plain(HOSTS, SHARDS);
-    on_site(name, layout, || site_of(layout, &released), upgrade);
+    on_site(name, layout, || site_of(layout, &released), test);
 }
 
 fn site_of(layout: Layout, released: &Path) -> Result<Site> {
@@ -69,6 +84,59 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     evidence.fact("operations that were judged", tally.all());
     eprintln!("{}", evidence.report());
     Ok(())
+}
+
+async fn read_deep_thread(site: &mut Site) -> Result<()> {
+    let client = site.cluster().client_with_room("writer", "forum").await?;
+    for clock in 0..REPLIES {
+        push(&client, reply(clock)).await?;
+    }
+    let refusal = describe(&client).await.err().context("the released version reads the thread")?;
+    ensure!(refusal.reason == Some(ErrorReason::Internal), "the released version answers: {refusal}");
+
+    for host in 0..HOSTS {
+        site.cluster_mut().upgrade_host(host).await?;
+        site.become_whole(WHOLE_WITHIN).await?;
+    }
+    let json = eventually("the thread", async || Ok(describe(&client).await?)).await?;
+    let depth = json.matches('[').count() as u64;
+    ensure!(depth == REPLIES + 1, "the root type and {REPLIES} replies are read as {depth} arrays");
+
+    // No blocks, and all clocks of client 1 deleted.
+    let mut deletion = vec![0, 1, 1, 1, 0];
+    encode_varint(REPLIES, &mut deletion);
+    push(&client, deletion).await?;
+    let json = eventually("the emptied thread", async || Ok(describe(&client).await?)).await?;
+    ensure!(json == r#"{"t":[]}"#, "the emptied thread reads {json}");
+    Ok(())
+}
+
+/// Returns an update of client 1 that puts an array into the one before it, the first into the root type `t`.
+fn reply(clock: u64) -> Vec<u8> {
+    const TYPE: u8 = 7;
+    let mut update = vec![1, 1, 1];
+    encode_varint(clock, &mut update);
+    match clock.checked_sub(1) {
+        None => update.extend([TYPE, 1, 1, b't']),
+        Some(parent) => {
+            update.extend([TYPE, 0, 1]);
+            encode_varint(parent, &mut update);
+        }
+    }
+    // An array, and no deletions.
+    update.extend([0, 0]);
+    update
+}
+
+/// Repeats until it is acknowledged; an update that a document holds already changes nothing.
+async fn push(client: &Client, update: Vec<u8>) -> Result<()> {
+    let request = PushUpdateRequest { name: THREAD.to_owned(), update: update.into(), ..Default::default() };
+    eventually("a pushed update", async || Ok(client.push_update(request.clone()).await.map(drop)?)).await
+}
+
+async fn describe(client: &Client) -> Result<String, ClientError> {
+    let request = DescribeDocumentRequest { name: THREAD.to_owned(), ..Default::default() };
+    Ok(client.describe_document(request).await?.json)
 }
 
 async fn level(site: &Site) -> Result<FeatureLevel> {
