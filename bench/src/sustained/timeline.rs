@@ -13,7 +13,9 @@ use crate::plot::COLORS;
 use crate::summary::thousands;
 
 const COLUMNS: usize = 2;
-const PANEL: (u32, u32) = (480, 220);
+const PANEL: (u32, u32) = (480, 300);
+/// A line with more points is drawn thin and without marks, which would cover each other.
+const MARKED_POINTS: usize = 60;
 /// Latencies that are drawn; an interval beyond them is drawn at the edge.
 const SHORTEST_MS: f64 = 0.1;
 const LONGEST_MS: f64 = 60_000.0;
@@ -76,11 +78,13 @@ impl Panel {
         let border = [(self.paced_from, SHORTEST_MS), (self.paced_from, LONGEST_MS)];
         chart.draw_series(LineSeries::new(border, BLACK.mix(0.4)))?;
         for ((name, points), color) in self.lines.iter().zip(COLORS) {
-            let line = LineSeries::new(points.iter().copied(), color.stroke_width(2)).point_size(2);
+            let (width, mark) = if points.len() > MARKED_POINTS { (1, 0) } else { (2, 2) };
+            let line = LineSeries::new(points.iter().copied(), color.stroke_width(width)).point_size(mark);
             let key = move |(x, y)| PathElement::new(vec![(x, y), (x + 18, y)], color.stroke_width(2));
             chart.draw_series(line)?.label(*name).legend(key);
         }
-        let place = SeriesLabelPosition::UpperRight;
+        // At the highest rate no call is that short.
+        let place = SeriesLabelPosition::LowerLeft;
         chart.configure_series_labels().position(place).background_style(WHITE.mix(0.8)).draw()?;
         Ok(())
     }
