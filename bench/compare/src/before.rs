@@ -25,9 +25,9 @@ pub fn binary() -> Result<PathBuf> {
     Ok(binary)
 }
 
-/// Returns what the earlier build calls itself.
+/// Returns the version and the commit of the earlier build.
 pub fn version() -> Option<String> {
-    let output = Command::new(binary().ok()?).arg("--version").output().ok()?;
+    let output = Command::new(binary().ok()?).arg("version").output().ok()?;
     let printed = String::from_utf8(output.stdout).ok()?;
-    Some(printed.trim().trim_start_matches("conclave ").to_owned())
+    Some(printed.trim_start_matches("conclave ").lines().take(2).collect::<Vec<_>>().join(", "))
 }
