@@ -1,4 +1,4 @@
-//! An earlier build of ours in the place of the peers: shows what a change has cost, whatever the machine does meanwhile.
+//! An earlier build of ours in the place of the peers: shows what a change has cost, by turns that are close in time.
 
 use std::path::PathBuf;
 use std::process::Command;
