@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_proto::items::check_request_id;
 use conclave_proto::v1;
+use conclave_room::operation::UpdateRoom;
 use conclave_room::{MessageRetention, Operation};
 use conclave_types::RoomUid;
 use conclave_types::limits::{
@@ -78,13 +79,13 @@ pub fn update_room(room: RoomUid, request: v1::UpdateRoomRequest) -> Result<Oper
     let labels = |path: &str| paths.is_empty() || named(path);
     let keeps = named("message_retention") || (paths.is_empty() && request.message_retention.is_some());
     let retention = keeps.then(|| message_retention(request.message_retention.unwrap_or_default())).transpose()?;
-    Ok(Operation::UpdateRoom {
+    Ok(Operation::UpdateRoom(UpdateRoom {
         room,
         metadata: labels("metadata").then_some(request.metadata),
         annotations: labels("annotations").then_some(request.annotations),
         retention,
         expected_etag: etag(room, &request.etag)?,
-    })
+    }))
 }
 
 /// What of a room an update may replace.

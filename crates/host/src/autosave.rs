@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_room::operation::CreateVersion;
 use conclave_room::{Change, ChangeKind, Command, Effect, Operation, Origin, Outcome, read};
 use conclave_types::Timestamp;
 use parking_lot::Mutex;
@@ -100,7 +101,7 @@ async fn save(shard: &Shard, leading: &Leading, (room, document): DocumentKey) -
         return Ok(());
     }
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
-    let operation = Operation::CreateVersion { room, path, label, automatic: true, bytes };
+    let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
     match leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await {
         Ok(Outcome::Refused(refusal)) => Err(refusal.into()),
         Ok(_) => Ok(()),

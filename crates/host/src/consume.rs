@@ -19,6 +19,7 @@ use std::time::Duration;
 use conclave_proto::events::{EncodedEvent, EventBatch};
 use conclave_proto::v1::ErrorReason;
 use conclave_proto::{items, v1};
+use conclave_room::operation::LeaseItems;
 use conclave_room::{DeliveredItem, Operation, Receiver, read};
 use conclave_telemetry::trace;
 use conclave_types::{ParticipantName, QueueName, Revision};
@@ -303,7 +304,7 @@ impl Consumer {
     async fn lease(&self, max_items: u32, window: u32, create: bool) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
         let Consume { queue, consumer, lease_ms, .. } = &self.asked;
         let participant = self.at.claims.participant.clone();
-        let operation = Operation::LeaseItems {
+        let operation = Operation::LeaseItems(LeaseItems {
             room: self.at.room,
             queue: queue.clone(),
             create,
@@ -314,7 +315,7 @@ impl Consumer {
             again: false,
             take: false,
             window,
-        };
+        });
         propose_lease(&self.at.leading, participant, operation).await
     }
 

@@ -21,6 +21,7 @@ use conclave_auth::Claims;
 use conclave_document::decode_state_vector;
 use conclave_proto::resource::DocumentResource;
 use conclave_proto::v1;
+use conclave_room::operation::{CreateDocument, DeleteDocument, RenameDocument};
 use conclave_room::{Change, ChangeKind, Command, DocumentView, Effect, Operation, Origin, Outcome, read};
 use conclave_types::{Clocks, DocumentPath, ParticipantName, RoomUid};
 use parking_lot::Mutex;
@@ -109,7 +110,7 @@ pub async fn open(
         return Ok(document);
     }
     if create {
-        let operation = Operation::CreateDocument { room, path: path.clone() };
+        let operation = Operation::CreateDocument(CreateDocument { room, path: path.clone() });
         let origin = Origin::Call { participant: participant.clone() };
         match leading.proposer.propose_in_turn(Command { origin, operation }).await {
             Ok(Outcome::DocumentReady { .. }) => {}
@@ -152,12 +153,12 @@ pub fn admit_rename(room: RoomUid, request: &v1::RenameDocumentRequest) -> Resul
     if from.room != to.room {
         return Err(Fault::other_room());
     }
-    Ok(Operation::RenameDocument { room, from: from.path, to: to.path })
+    Ok(Operation::RenameDocument(RenameDocument { room, from: from.path, to: to.path }))
 }
 
 pub fn admit_delete(room: RoomUid, request: &v1::DeleteDocumentRequest) -> Result<Operation, Fault> {
     let DocumentResource { path, .. } = request.name.parse::<DocumentResource>()?;
-    Ok(Operation::DeleteDocument { room, path })
+    Ok(Operation::DeleteDocument(DeleteDocument { room, path }))
 }
 
 /// A request's state vector; empty bytes say that the client has nothing.

@@ -17,6 +17,7 @@ use conclave_proto::messages::encode_given_message;
 use conclave_proto::resource::RoomPath;
 use conclave_proto::v1;
 use conclave_room::Operation;
+use conclave_room::operation::PostMessage;
 use conclave_types::limits::MAX_RECEIVERS;
 use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId};
 
@@ -80,5 +81,5 @@ fn audience(
 
 /// The operation that posts a message to the room's log.
 pub fn admit_post(room: RoomUid, sender: ParticipantName, request: v1::PostMessageRequest) -> Result<Operation, Fault> {
-    Ok(Operation::PostMessage { room, sender, message: encode_given_message(request.message.as_ref())? })
+    Ok(Operation::PostMessage(PostMessage { room, sender, message: encode_given_message(request.message.as_ref())? }))
 }

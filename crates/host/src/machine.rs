@@ -11,6 +11,7 @@ use bytes::Bytes;
 use conclave_faults::{Bug, planted};
 use conclave_proto::log::decode_batch;
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
+use conclave_room::operation::AckDeliveries;
 use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, change_due};
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
@@ -169,7 +170,9 @@ impl StateMachine for ShardMachine {
 
 /// A planted bug's: whatever attempt is acknowledged, it is taken for the one that is out.
 fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
-    let Operation::AckDeliveries { room, queue, deliveries } = &mut command.operation else { return Ok(()) };
+    let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
+        return Ok(());
+    };
     for delivery in deliveries {
         let attempt = conclave_room::read::attempt_in_flight(tables, group, *room, queue, delivery.item)?;
         delivery.attempt = attempt.unwrap_or(delivery.attempt);
@@ -188,6 +191,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use conclave_proto::log::encode_batch;
+    use conclave_room::operation::{CreateRoom, LeaseItems, SendItems};
     use conclave_room::{Origin, Outcome};
     use conclave_storage::{EngineView, KeyRange, MemoryEngine};
     use conclave_types::{RoomNumber, RoomUid, Slot};
@@ -211,7 +215,7 @@ mod tests {
             let mut replica = Replica { engine, machine, index: 0 };
             let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
             let (metadata, annotations) = (BTreeMap::new(), BTreeMap::new());
-            replica.apply(Operation::CreateRoom { slot: ROOM.slot, project, room, metadata, annotations });
+            replica.apply(Operation::CreateRoom(CreateRoom { slot: ROOM.slot, project, room, metadata, annotations }));
             replica
         }
 
@@ -231,7 +235,8 @@ mod tests {
         /// Sends an item; returns its number.
         fn send(&mut self) -> u64 {
             let (queue, sender, items) = ("jobs".parse().unwrap(), "ada".parse().unwrap(), vec!["x".into()]);
-            let send = Operation::SendItems { room: ROOM, queue, create: true, sender, items, options: vec![] };
+            let send =
+                Operation::SendItems(SendItems { room: ROOM, queue, create: true, sender, items, options: vec![] });
             match self.apply(send) {
                 Outcome::Sent { first_item, .. } => first_item,
                 other => panic!("{other:?}"),
@@ -275,7 +280,7 @@ mod tests {
         let (queue, consumer, receiver) =
             ("jobs".parse().unwrap(), "worker".to_owned(), conclave_room::Receiver::Unnamed);
         let (create, max_items, lease_ms, again, take, window) = (false, 1, 30_000, false, false, 0);
-        let lease = Operation::LeaseItems {
+        let lease = Operation::LeaseItems(LeaseItems {
             room: ROOM,
             queue,
             create,
@@ -286,7 +291,7 @@ mod tests {
             again,
             take,
             window,
-        };
+        });
         replica.apply(lease);
         assert!(replica.machine.due_changed, "its end is to be watched for, once this shard is led here");
     }

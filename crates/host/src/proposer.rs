@@ -60,12 +60,12 @@ struct Proposal {
 impl Proposal {
     fn has_send(&self) -> bool {
         let mut operations = self.commands.iter().map(|command| &command.operation);
-        operations.any(|operation| matches!(operation, Operation::SendItems { .. } | Operation::SendRun { .. }))
+        operations.any(|operation| matches!(operation, Operation::SendItems(_) | Operation::SendRun(_)))
     }
 
     fn has_only_leases_and_acks(&self) -> bool {
         let mut operations = self.commands.iter().map(|command| &command.operation);
-        operations.all(|operation| matches!(operation, Operation::LeaseItems { .. } | Operation::AckDeliveries { .. }))
+        operations.all(|operation| matches!(operation, Operation::LeaseItems(_) | Operation::AckDeliveries(_)))
     }
 }
 
@@ -363,49 +363,12 @@ fn answer(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
 /// A close bound on what commands add to an entry: their bodies and a little for the rest.
 fn bytes_of(commands: &[Command]) -> usize {
     const REST: usize = 128;
-    let body = |command: &Command| match &command.operation {
-        // What an item asks for is two short texts and a few numbers at most.
-        Operation::SendItems { items, options, .. } => {
-            items.iter().map(|item| item.len()).sum::<usize>() + options.len() * 64
-        }
-        Operation::SendRun { items, .. } => items.iter().map(|item| item.len()).sum(),
-        Operation::AckDeliveries { deliveries, .. }
-        | Operation::NackDeliveries { deliveries, .. }
-        | Operation::ExtendLeases { deliveries, .. } => deliveries.len() * 16,
-        Operation::CancelItems { items, .. } => items.len() * 8,
-        Operation::CreateRoom { metadata, annotations, .. } => labels(metadata) + labels(annotations),
-        Operation::UpdateRoom { metadata, annotations, .. } => {
-            metadata.as_ref().map_or(0, labels) + annotations.as_ref().map_or(0, labels)
-        }
-        // A clock of an update and its client are numbers of at most eight bytes each, written short.
-        Operation::PushUpdate { path, clocks, update, .. } => {
-            path.as_bytes().len() + update.len() + clocks.added.len() * 24 + clocks.required.len() * 16
-        }
-        Operation::RenameDocument { from, to, .. } => from.as_bytes().len() + to.as_bytes().len(),
-        Operation::CreateDocument { path, .. }
-        | Operation::DeleteDocument { path, .. }
-        | Operation::DeleteVersion { path, .. } => path.as_bytes().len(),
-        Operation::CreateVersion { path, label, .. } => path.as_bytes().len() + label.len(),
-        Operation::PostMessage { message, .. } => message.len(),
-        Operation::DeleteRoom { .. }
-        | Operation::AttachSession { .. }
-        | Operation::LeaseItems { .. }
-        | Operation::RecordStreamEvent { .. }
-        | Operation::ConfigureQueue { .. }
-        | Operation::DeleteQueue { .. }
-        | Operation::MoveItems { .. }
-        | Operation::PurgeItems { .. }
-        | Operation::Advance(_) => 0,
-    };
-    commands.iter().map(|command| body(command) + REST).sum()
-}
-
-fn labels(labels: &std::collections::BTreeMap<String, String>) -> usize {
-    labels.iter().map(|(key, value)| key.len() + value.len()).sum()
+    commands.iter().map(|command| command.operation.payload_bytes() + REST).sum()
 }
 
 #[cfg(test)]
 mod tests {
+    use conclave_room::operation::AckDeliveries;
     use conclave_room::{Advance, Origin};
     use conclave_types::{RoomNumber, RoomUid, Slot};
 
@@ -448,7 +411,9 @@ mod tests {
         let acks = |commands| {
             let mut acks = proposal(commands);
             let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };
-            let ack = || Operation::AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries: Vec::new() };
+            let ack = || {
+                Operation::AckDeliveries(AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries: Vec::new() })
+            };
             acks.commands.iter_mut().for_each(|command| command.operation = ack());
             acks
         };

@@ -5,6 +5,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_room::operation::{LeaseItems, NackDeliveries, SendItems};
 use conclave_room::{Backlog, DeliveryResult, Endings, Operation, Outcome};
 
 use crate::leadership::Leading;
@@ -40,13 +41,13 @@ impl Deed {
     /// Of each outcome of an operation.
     pub fn of(operation: &Operation) -> Self {
         match operation {
-            Operation::SendItems { items, .. } => Deed::Send { items: items.len() },
-            Operation::SendRun { .. } => Deed::Send { items: 1 },
-            Operation::LeaseItems { take: false, .. } => Deed::Lease,
-            Operation::LeaseItems { take: true, .. } => Deed::Take,
-            Operation::AckDeliveries { .. } => Deed::Ack,
-            Operation::NackDeliveries { reject: false, .. } => Deed::GiveBack,
-            Operation::NackDeliveries { reject: true, .. } => Deed::Reject,
+            Operation::SendItems(SendItems { items, .. }) => Deed::Send { items: items.len() },
+            Operation::SendRun(_) => Deed::Send { items: 1 },
+            Operation::LeaseItems(LeaseItems { take: false, .. }) => Deed::Lease,
+            Operation::LeaseItems(LeaseItems { take: true, .. }) => Deed::Take,
+            Operation::AckDeliveries(_) => Deed::Ack,
+            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => Deed::GiveBack,
+            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => Deed::Reject,
             _ => Deed::Other,
         }
     }

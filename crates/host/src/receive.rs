@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use conclave_faults::{Point, reached};
 use conclave_proto::{items, v1};
+use conclave_room::operation::LeaseItems;
 use conclave_room::{Command, DeliveredItem, Operation, Origin, Outcome, Receiver};
 use conclave_telemetry::trace;
 use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
@@ -161,7 +162,7 @@ impl Receive {
 }
 
 async fn lease(leading: &Leading, request: &Receive) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
-    let operation = Operation::LeaseItems {
+    let operation = Operation::LeaseItems(LeaseItems {
         room: request.room,
         queue: request.queue.clone(),
         create: request.create,
@@ -172,7 +173,7 @@ async fn lease(leading: &Leading, request: &Receive) -> Result<(Vec<DeliveredIte
         again: request.again,
         take: request.take,
         window: 0,
-    };
+    });
     propose_lease(leading, request.participant.clone(), operation).await
 }
 

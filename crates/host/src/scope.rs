@@ -2,6 +2,7 @@
 
 use conclave_auth::Claims;
 use conclave_room::Operation;
+use conclave_room::operation::ConfigureQueue;
 use conclave_types::{DocumentPath, QueueName, RoomName};
 
 use crate::faults::Fault;
@@ -29,7 +30,7 @@ pub fn queue_send(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
 /// Who says where dead letters go sends to there.
 pub fn queue_configure(claims: &Claims, operation: &Operation) -> Result<(), Fault> {
     match operation {
-        Operation::ConfigureQueue { settings, .. } => {
+        Operation::ConfigureQueue(ConfigureQueue { settings, .. }) => {
             settings.dead_letter_queue.iter().flatten().try_for_each(|queue| queue_send(claims, queue))
         }
         _ => Ok(()),

@@ -9,6 +9,7 @@
 //! If the gateway stops together with the client, nobody reports the crash. The next client then receives the
 //! deliveries again with the same attempt numbers.
 
+use conclave_room::operation::RecordStreamEvent;
 use conclave_room::{Command, Operation, Origin, Outcome, StreamEvent, read};
 use conclave_types::FeatureLevel;
 
@@ -61,7 +62,7 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
 async fn record(leading: &Leading, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };
-    let operation = Operation::RecordStreamEvent { room, queue, consumer: name, participant, event };
+    let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
     match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refusal.into()),

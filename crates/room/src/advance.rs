@@ -18,6 +18,7 @@ use crate::queue::expire as queue;
 use crate::room::purge::purge;
 use crate::session::expire as session;
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, request};
 
 /// Bytes of items after which one command reads or writes no more: all that an entry changes is one batch.
@@ -50,20 +51,34 @@ impl Budget {
     }
 }
 
-pub(crate) fn advance(state: &mut State<'_>, limit: u32) -> Result<Outcome, TableError> {
-    state.settle();
-    let limit = limit.max(1) as usize;
-    let mut budget = Budget::new(limit);
-    let mut revisions = Revisions::default();
-    for (deadline, due) in state.due_now(limit)? {
-        if budget.left() == 0 {
-            break;
-        }
-        handle(state, deadline, due, &mut budget, &mut revisions)?;
+/// Does the work that is due by the applied clock: ends leases, forgets sessions, requests and acks, removes deleted rooms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Advance {
+    /// Most records it changes; at least one due entry is handled.
+    pub limit: u32,
+}
+
+impl Apply for Advance {
+    fn target(&self) -> Target<'_> {
+        Target::Shard
     }
-    let next = state.due_now(1)?.first().map(|(deadline, _)| *deadline);
-    state.set_due_from(next.unwrap_or(state.clock().plus_ms(1)));
-    Ok(Outcome::Advanced { more: next.is_some() })
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let Advance { limit } = self;
+        state.settle();
+        let limit = limit.max(1) as usize;
+        let mut budget = Budget::new(limit);
+        let mut revisions = Revisions::default();
+        for (deadline, due) in state.due_now(limit)? {
+            if budget.left() == 0 {
+                break;
+            }
+            handle(state, deadline, due, &mut budget, &mut revisions)?;
+        }
+        let next = state.due_now(1)?.first().map(|(deadline, _)| *deadline);
+        state.set_due_from(next.unwrap_or(state.clock().plus_ms(1)));
+        Ok(Outcome::Advanced { more: next.is_some() })
+    }
 }
 
 /// What one `Advance` changes of a room is one revision of it.

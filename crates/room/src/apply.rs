@@ -10,22 +10,11 @@
 use bytes::Bytes;
 use conclave_types::{GroupId, Timestamp};
 
-use crate::advance::advance;
-use crate::document::push::Push;
-use crate::document::version::create::NewVersion;
 use crate::keys::Keys;
-use crate::queue::give_back::GiveBack;
-use crate::queue::lease::Lease;
-use crate::queue::record_stream_event::RecordStreamEvent;
-use crate::queue::send::NewItems;
-use crate::session::attach::Attach;
 use crate::session::frame;
 use crate::session::sends::Sends;
 use crate::state::{Actor, ShardHeader, State, Warm};
-use crate::{
-    Applied, Command, Operation, Origin, Outcome, Stamp, TableError, TableReads, document, message, queue, request,
-    room,
-};
+use crate::{Applied, Command, Operation, Origin, Outcome, Stamp, TableError, TableReads, request};
 
 /// Keys and their new values (`None` deletes), in key order, each key once.
 pub type Writes = Vec<(Vec<u8>, Option<Bytes>)>;
@@ -107,7 +96,7 @@ fn run_all(state: &mut State<'_>, commands: Vec<Command>, outcomes: &mut Vec<Out
                 sends.take(state, next, outcomes)?;
             }
             sends.end(state)?;
-        } else if matches!(command.operation, Operation::SendRun { .. }) {
+        } else if matches!(command.operation, Operation::SendRun(_)) {
             // The first of its session, or one of them may be refused.
             run_all(state, command.into_frames(), outcomes)?;
         } else {
@@ -125,72 +114,6 @@ fn run(state: &mut State<'_>, command: Command) -> Result<Outcome, TableError> {
         Origin::Request { project, participant, request_id } => {
             request::run(state, &project, &participant, &request_id, operation)
         }
-        Origin::Host | Origin::Call { .. } | Origin::Session(_) => transact(state, operation),
-    }
-}
-
-/// Runs an operation as a transaction: as a whole, or refused without a trace.
-pub(crate) fn transact(state: &mut State<'_>, operation: Operation) -> Result<Outcome, TableError> {
-    state.savepoint();
-    let outcome = operate(state, operation)?;
-    match outcome {
-        Outcome::Refused(_) => state.rollback(),
-        _ => state.keep(),
-    }
-    Ok(outcome)
-}
-
-fn operate(state: &mut State<'_>, operation: Operation) -> Result<Outcome, TableError> {
-    match operation {
-        Operation::CreateRoom { slot, project, room, metadata, annotations } => {
-            room::create::create(state, slot, project, room, metadata, annotations)
-        }
-        Operation::UpdateRoom { room, metadata, annotations, retention, expected_etag } => {
-            room::update::update(state, room, metadata, annotations, retention, expected_etag)
-        }
-        Operation::DeleteRoom { room, expected_etag } => room::delete::delete(state, room, expected_etag),
-        Operation::AttachSession { room, session, owner, presented, issued, unacknowledged } => {
-            Attach { room, session, owner, presented, issued, unacknowledged }.apply(state)
-        }
-        Operation::SendItems { room, queue, create, sender, items, options } => {
-            NewItems { room, queue, create, sender, items, options }.apply(state)
-        }
-        Operation::SendRun { .. } => Err(TableError("a run of sends is more than one transaction".to_owned())),
-        Operation::LeaseItems { room, queue, create, max_items, lease_ms, consumer, receiver, again, take, window } => {
-            Lease { room, queue, create, max_items, lease_ms, consumer, receiver, again, take, window }.apply(state)
-        }
-        Operation::AckDeliveries { room, queue, deliveries } => queue::ack::ack(state, room, &queue, &deliveries),
-        Operation::NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason } => {
-            GiveBack { room, queue, deliveries, delay_ms, reject, release, reason }.apply(state)
-        }
-        Operation::ExtendLeases { room, queue, deliveries, lease_ms } => {
-            queue::extend::extend(state, room, &queue, &deliveries, lease_ms)
-        }
-        Operation::RecordStreamEvent { room, queue, consumer, participant, event } => {
-            RecordStreamEvent { room, queue, consumer, participant, event }.apply(state)
-        }
-        Operation::ConfigureQueue { room, queue, how, settings } => {
-            queue::configure::configure(state, room, &queue, how, settings)
-        }
-        Operation::DeleteQueue { room, queue } => queue::delete::delete(state, room, &queue),
-        Operation::CancelItems { room, queue, items } => queue::cancel::cancel(state, room, &queue, &items),
-        Operation::MoveItems { room, queue, to, max_items } => {
-            queue::carry::carry(state, room, &queue, to.as_ref(), max_items)
-        }
-        Operation::PurgeItems { room, queue, max_items } => queue::purge::purge(state, room, &queue, max_items),
-        Operation::CreateDocument { room, path } => document::create::create(state, room, &path),
-        Operation::PushUpdate { room, path, create, author, clocks, update } => {
-            Push { room, path, create, author, clocks, update }.apply(state)
-        }
-        Operation::RenameDocument { room, from, to } => document::rename::rename(state, room, from, to),
-        Operation::DeleteDocument { room, path } => document::delete::delete(state, room, path),
-        Operation::CreateVersion { room, path, label, automatic, bytes } => {
-            NewVersion { room, path, label, automatic, bytes }.apply(state)
-        }
-        Operation::DeleteVersion { room, path, version } => {
-            document::version::delete::delete(state, room, &path, version)
-        }
-        Operation::PostMessage { room, sender, message } => message::post::post(state, room, sender, message),
-        Operation::Advance(command) => advance(state, command.limit),
+        Origin::Host | Origin::Call { .. } | Origin::Session(_) => operation.transact(state),
     }
 }

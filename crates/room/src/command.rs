@@ -3,16 +3,14 @@
 //! A log entry holds a leader's time stamp and a list of commands. Every command is a transaction of its own with one
 //! operation: it either takes effect as a whole, or is refused and leaves no trace but the outcome.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use conclave_types::limits::{DEFAULT_MAX_LOG_BYTES, DEFAULT_MAX_MESSAGES};
 use conclave_types::{
-    AttachmentNumber, DeliveryId, DocumentPath, FeatureLevel, ParticipantName, ProjectId, QueueName, Revision,
-    RoomName, RoomUid, Sequence, SessionId, Slot, Timestamp, UpdateClocks,
+    AttachmentNumber, FeatureLevel, ParticipantName, ProjectId, RoomUid, Sequence, SessionId, Timestamp,
 };
 
-use crate::queue::SettingsPatch;
+use crate::Operation;
+use crate::operation::{SendItems, SendRun};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
@@ -24,7 +22,7 @@ impl Command {
     /// How many outcomes it has: one, or one for each frame of a run.
     pub fn outcomes(&self) -> usize {
         match &self.operation {
-            Operation::SendRun { items, .. } => items.len(),
+            Operation::SendRun(SendRun { items, .. }) => items.len(),
             _ => 1,
         }
     }
@@ -45,11 +43,11 @@ impl Command {
             return Some(next);
         }
         frame.acknowledged = next_frame.acknowledged;
-        if let Operation::SendItems { room, queue, create, sender, items, .. } = &mut self.operation {
+        if let Operation::SendItems(SendItems { room, queue, create, sender, items, .. }) = &mut self.operation {
             let (room, queue, create, sender) = (*room, queue.clone(), *create, sender.clone());
-            self.operation = Operation::SendRun { room, queue, create, sender, items: std::mem::take(items) };
+            self.operation = Operation::SendRun(SendRun { room, queue, create, sender, items: std::mem::take(items) });
         }
-        if let (Operation::SendRun { items, .. }, Operation::SendItems { items: sent, .. }) =
+        if let (Operation::SendRun(SendRun { items, .. }), Operation::SendItems(SendItems { items: sent, .. })) =
             (&mut self.operation, next.operation)
         {
             items.extend(sent);
@@ -59,7 +57,8 @@ impl Command {
 
     /// The commands that it stands for, one for each outcome.
     pub fn into_frames(self) -> Vec<Command> {
-        let Command { origin, operation: Operation::SendRun { room, queue, create, sender, items } } = self else {
+        let Command { origin, operation: Operation::SendRun(SendRun { room, queue, create, sender, items }) } = self
+        else {
             return vec![self];
         };
         let frame = |(step, item)| {
@@ -70,7 +69,7 @@ impl Command {
             let (queue, sender, items) = (queue.clone(), sender.clone(), vec![item]);
             Command {
                 origin,
-                operation: Operation::SendItems { room, queue, create, sender, items, options: Vec::new() },
+                operation: Operation::SendItems(SendItems { room, queue, create, sender, items, options: Vec::new() }),
             }
         };
         (0..).zip(items).map(frame).collect()
@@ -117,227 +116,14 @@ pub struct SessionFrame {
     pub acknowledged: Sequence,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operation {
-    CreateRoom {
-        slot: Slot,
-        project: ProjectId,
-        room: RoomName,
-        metadata: BTreeMap<String, String>,
-        annotations: BTreeMap<String, String>,
-    },
-    /// Replaces what is given; `None` leaves it as it is.
-    UpdateRoom {
-        room: RoomUid,
-        metadata: Option<BTreeMap<String, String>>,
-        annotations: Option<BTreeMap<String, String>>,
-        retention: Option<MessageRetention>,
-        /// The etag is the revision of the last update.
-        expected_etag: Option<u64>,
-    },
-    DeleteRoom {
-        room: RoomUid,
-        expected_etag: Option<u64>,
-    },
-    /// Attaches a client to a session that it resumes. A new session needs no command: its record is made by its first
-    /// durable frame.
-    AttachSession {
-        room: RoomUid,
-        session: SessionId,
-        owner: ParticipantName,
-        /// The attachment number of the presented token.
-        presented: AttachmentNumber,
-        /// When the presented token was issued, on the applied clock.
-        issued: Timestamp,
-        /// The client has unacknowledged durable frames: a session that expired cannot be renewed silently.
-        unacknowledged: bool,
-    },
-    SendItems {
-        room: RoomUid,
-        queue: QueueName,
-        create: bool,
-        sender: ParticipantName,
-        /// Each encoded once at the edge (`NewItem` as the client sent it); never opened here.
-        items: Vec<Bytes>,
-        /// What the leader read of those that ask for something, by their index.
-        options: Vec<(u32, ItemOptions)>,
-    },
-    /// As many [`Operation::SendItems`] of one item that asks for nothing, by frames that follow one another; the command's
-    /// frame is the first. Most of what busy senders do, and a fraction of the work.
-    SendRun {
-        room: RoomUid,
-        queue: QueueName,
-        create: bool,
-        sender: ParticipantName,
-        items: Vec<Bytes>,
-    },
-    /// Leases ready items to a consumer. Proposed by the host for the consumer.
-    LeaseItems {
-        room: RoomUid,
-        queue: QueueName,
-        create: bool,
-        max_items: u32,
-        /// 0 for the queue's.
-        lease_ms: u64,
-        consumer: String,
-        receiver: Receiver,
-        /// A receive that is sent again: what `receiver` still holds leased is returned first, with the same attempts.
-        again: bool,
-        /// At most once: what is delivered is gone.
-        take: bool,
-        /// Most deliveries that the consumer may hold with these; 0 for no such bound.
-        window: u32,
-    },
-    AckDeliveries {
-        room: RoomUid,
-        queue: QueueName,
-        deliveries: Vec<DeliveryId>,
-    },
-    /// Gives deliveries back that led to nothing.
-    NackDeliveries {
-        room: RoomUid,
-        queue: QueueName,
-        deliveries: Vec<DeliveryId>,
-        /// How long the items wait; none for what the queue does with failures.
-        delay_ms: Option<u64>,
-        /// The items are no use to anybody: dead letters at once.
-        reject: bool,
-        /// Nobody tried them: these deliveries do not count as attempts.
-        release: bool,
-        reason: String,
-    },
-    /// Lets leases end so long from now.
-    ExtendLeases {
-        room: RoomUid,
-        queue: QueueName,
-        deliveries: Vec<DeliveryId>,
-        /// 0 for the queue's.
-        lease_ms: u64,
-    },
-    /// Records an event of a consumer's stream. Proposed by the host, from feature level 2 on.
-    RecordStreamEvent {
-        room: RoomUid,
-        queue: QueueName,
-        consumer: String,
-        participant: ParticipantName,
-        event: StreamEvent,
-    },
-    ConfigureQueue {
-        room: RoomUid,
-        queue: QueueName,
-        how: Configure,
-        settings: SettingsPatch,
-    },
-    /// Deletes a queue that holds no item.
-    DeleteQueue {
-        room: RoomUid,
-        queue: QueueName,
-    },
-    /// Removes items that nobody holds.
-    CancelItems {
-        room: RoomUid,
-        queue: QueueName,
-        items: Vec<u64>,
-    },
-    /// Moves the first ready items behind the last of another queue.
-    MoveItems {
-        room: RoomUid,
-        queue: QueueName,
-        /// None: dead letters, each to where it died.
-        to: Option<QueueName>,
-        max_items: u32,
-    },
-    /// Discards items that wait, at most so many.
-    PurgeItems {
-        room: RoomUid,
-        queue: QueueName,
-        max_items: u32,
-    },
-    /// Makes a document that is missing; one that exists is no error.
-    CreateDocument {
-        room: RoomUid,
-        path: DocumentPath,
-    },
-    /// Appends a checked update if the document's clocks are where it expects them.
-    PushUpdate {
-        room: RoomUid,
-        path: DocumentPath,
-        create: bool,
-        author: ParticipantName,
-        /// As the leader's validator read them; never derived from the bytes here.
-        clocks: UpdateClocks,
-        update: Bytes,
-    },
-    RenameDocument {
-        room: RoomUid,
-        from: DocumentPath,
-        to: DocumentPath,
-    },
-    DeleteDocument {
-        room: RoomUid,
-        path: DocumentPath,
-    },
-    /// Makes a version of what the document holds.
-    CreateVersion {
-        room: RoomUid,
-        path: DocumentPath,
-        label: String,
-        /// The host makes it by itself: left out when nothing was pushed since the newest, and gone when it is old.
-        automatic: bool,
-        /// Of the document, as the leader holds it.
-        bytes: u64,
-    },
-    DeleteVersion {
-        room: RoomUid,
-        path: DocumentPath,
-        version: Revision,
-    },
-    /// Posts to the room's log.
-    PostMessage {
-        room: RoomUid,
-        sender: ParticipantName,
-        /// `NewMessage` as the client sent it; never opened here.
-        message: Bytes,
-    },
-    /// Does what is due by the applied clock: ends leases, forgets sessions, requests and acks, removes deleted rooms.
-    Advance(Advance),
-}
-
 impl Operation {
-    /// The room it works in; none for one that makes a room, or works on the whole shard.
-    pub fn room(&self) -> Option<RoomUid> {
-        match self {
-            Operation::CreateRoom { .. } | Operation::Advance(_) => None,
-            Operation::UpdateRoom { room, .. }
-            | Operation::DeleteRoom { room, .. }
-            | Operation::AttachSession { room, .. }
-            | Operation::SendItems { room, .. }
-            | Operation::SendRun { room, .. }
-            | Operation::LeaseItems { room, .. }
-            | Operation::AckDeliveries { room, .. }
-            | Operation::NackDeliveries { room, .. }
-            | Operation::ExtendLeases { room, .. }
-            | Operation::RecordStreamEvent { room, .. }
-            | Operation::ConfigureQueue { room, .. }
-            | Operation::DeleteQueue { room, .. }
-            | Operation::CancelItems { room, .. }
-            | Operation::MoveItems { room, .. }
-            | Operation::PurgeItems { room, .. }
-            | Operation::CreateDocument { room, .. }
-            | Operation::PushUpdate { room, .. }
-            | Operation::RenameDocument { room, .. }
-            | Operation::DeleteDocument { room, .. }
-            | Operation::CreateVersion { room, .. }
-            | Operation::DeleteVersion { room, .. }
-            | Operation::PostMessage { room, .. } => Some(*room),
-        }
-    }
-
     /// Frames that it stands for, if each sends one item that asks for nothing; else 0.
     fn plain_sends(&self) -> usize {
         match self {
-            Operation::SendItems { items, options, .. } => usize::from(items.len() == 1 && options.is_empty()),
-            Operation::SendRun { items, .. } => items.len(),
+            Operation::SendItems(SendItems { items, options, .. }) => {
+                usize::from(items.len() == 1 && options.is_empty())
+            }
+            Operation::SendRun(SendRun { items, .. }) => items.len(),
             _ => 0,
         }
     }
@@ -345,26 +131,14 @@ impl Operation {
     /// Whether `next` sends one plain item where this one sends plain items, and as the same.
     fn sends_as(&self, next: &Operation) -> bool {
         let (
-            Operation::SendItems { room, queue, create, sender, .. }
-            | Operation::SendRun { room, queue, create, sender, .. },
-            Operation::SendItems { room: in_room, queue: to, create: made, sender: by, .. },
+            Operation::SendItems(SendItems { room, queue, create, sender, .. })
+            | Operation::SendRun(SendRun { room, queue, create, sender, .. }),
+            Operation::SendItems(SendItems { room: in_room, queue: to, create: made, sender: by, .. }),
         ) = (self, next)
         else {
             return false;
         };
         self.plain_sends() > 0 && next.plain_sends() == 1 && (room, queue, create, sender) == (in_room, to, made, by)
-    }
-
-    /// Whether its outcome is kept for repetition. Leases (which have their own memory: the in-flight records), stream
-    /// events, attaching and timers are not.
-    pub fn is_durable(&self) -> bool {
-        !matches!(
-            self,
-            Operation::LeaseItems { .. }
-                | Operation::RecordStreamEvent { .. }
-                | Operation::AttachSession { .. }
-                | Operation::Advance(_)
-        )
     }
 }
 
@@ -434,12 +208,6 @@ pub enum StreamEvent {
 pub enum Configure {
     Create,
     Update,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advance {
-    /// Most records it changes; at least one due entry is handled.
-    pub limit: u32,
 }
 
 /// How much of a room's log is kept. What exceeds any of these goes, oldest first, in steps.

@@ -24,6 +24,7 @@ use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, Timestamp}
 
 use crate::codec::{Reader, Record, Writer};
 use crate::state::State;
+use crate::transaction::ApplyError;
 use crate::{Refusal, TableError};
 
 use changes::PathChange;
@@ -107,31 +108,23 @@ pub(crate) struct Document {
 
 impl Document {
     /// Finds a document of an active room, or refuses.
-    pub fn find(
-        state: &mut State<'_>,
-        room: RoomUid,
-        path: &DocumentPath,
-    ) -> Result<Result<Document, Refusal>, TableError> {
+    pub fn find(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Document, ApplyError> {
         if state.active_room(room)?.is_none() {
-            return Ok(Err(Refusal::RoomNotFound));
+            return Err(Refusal::RoomNotFound.into());
         }
-        let Some(number) = state.document_number(room, path)? else { return Ok(Err(Refusal::DocumentNotFound)) };
-        Ok(Ok(Document { room, number, header: state.document(room, number)?, is_new: false }))
+        let number = state.document_number(room, path)?.ok_or(Refusal::DocumentNotFound)?;
+        Ok(Document { room, number, header: state.document(room, number)?, is_new: false })
     }
 
     /// Finds a document, or begins a new one at that path.
-    pub fn find_or_begin(
-        state: &mut State<'_>,
-        room: RoomUid,
-        path: &DocumentPath,
-    ) -> Result<Result<Document, Refusal>, TableError> {
-        match Document::find(state, room, path)? {
-            Err(Refusal::DocumentNotFound) => {}
-            found => return Ok(found),
+    pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Document, ApplyError> {
+        match Document::find(state, room, path) {
+            Err(ApplyError::Refused(Refusal::DocumentNotFound)) => {}
+            found => return found,
         }
-        let Some(header) = state.active_room(room)? else { return Ok(Err(Refusal::RoomNotFound)) };
+        let header = state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
         if header.live_documents >= MAX_DOCUMENTS_PER_ROOM {
-            return Ok(Err(Refusal::DocumentLimit));
+            return Err(Refusal::DocumentLimit.into());
         }
         let (number, now) = (DocumentNumber(header.documents + 1), state.clock());
         let header = DocumentHeader {
@@ -143,7 +136,7 @@ impl Document {
             updates: 0,
             bytes: 0,
         };
-        Ok(Ok(Document { room, number, header, is_new: true }))
+        Ok(Document { room, number, header, is_new: true })
     }
 
     /// Records the changes as one revision of the room. One that makes the document is told of here.

@@ -4,13 +4,16 @@
 //! command, state is reached through the [`TableReads`] port, and everything the outside must do is returned as an
 //! [`Effect`]. So replicas that apply the same entries agree byte for byte.
 //!
-//! Start with [`command`] and [`outcome`] (the vocabulary), then [`mod@apply`] (how a log entry runs).
+//! Start with [`command`], [`operation`] and [`outcome`] (the vocabulary), then [`mod@apply`] (how a log entry runs).
 
 pub mod command;
+pub mod operation;
 pub mod outcome;
 
 pub mod apply;
 pub mod read;
+
+pub(crate) mod transaction;
 
 pub(crate) mod room;
 
@@ -45,10 +48,10 @@ mod tests;
 
 pub use apply::{Batch, Writes, apply, change_due, next_due};
 pub use command::{
-    Advance, Command, Configure, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Receiver, SessionFrame,
-    Stamp, StreamEvent,
+    Command, Configure, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame, Stamp, StreamEvent,
 };
 pub use local::LocalHeader;
+pub use operation::{Advance, Operation};
 pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };

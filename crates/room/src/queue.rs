@@ -59,6 +59,7 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::{Due, QueueNumber, QueueTimer};
 use crate::room::RoomHeader;
 use crate::state::State;
+use crate::transaction::ApplyError;
 use crate::{Effect, Refusal, TableError};
 
 pub(crate) use acked::{AckedBlock, block_of};
@@ -110,12 +111,12 @@ pub(crate) struct Queue {
 
 impl Queue {
     /// Finds a queue of an active room, or refuses.
-    pub fn find(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Result<Queue, Refusal>, TableError> {
+    pub fn find(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
         if state.active_room(room)?.is_none() {
-            return Ok(Err(Refusal::RoomNotFound));
+            return Err(Refusal::RoomNotFound.into());
         }
-        let Some(number) = state.queue_number(room, name)? else { return Ok(Err(Refusal::QueueNotFound)) };
-        Queue::open(state, room, number).map(Ok)
+        let number = state.queue_number(room, name)?.ok_or(Refusal::QueueNotFound)?;
+        Ok(Queue::open(state, room, number)?)
     }
 
     /// A queue whose number is known.
@@ -124,14 +125,10 @@ impl Queue {
     }
 
     /// Finds a queue, or begins a new one of that name.
-    pub fn find_or_begin(
-        state: &mut State<'_>,
-        room: RoomUid,
-        name: &QueueName,
-    ) -> Result<Result<Queue, Refusal>, TableError> {
-        match Queue::find(state, room, name)? {
-            Err(Refusal::QueueNotFound) => {}
-            found => return Ok(found),
+    pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
+        match Queue::find(state, room, name) {
+            Err(ApplyError::Refused(Refusal::QueueNotFound)) => {}
+            found => return found,
         }
         match state.active_room(room)? {
             Some(header)
@@ -139,19 +136,14 @@ impl Queue {
                     && header.deleted_queues < MAX_DELETED_QUEUES
                     && header.queues < MAX_QUEUES_EVER =>
             {
-                Ok(Ok(Queue::begin(state, room, &header, name)))
+                Ok(Queue::begin(state, room, &header, name))
             }
-            _ => Ok(Err(Refusal::QueueLimit)),
+            _ => Err(Refusal::QueueLimit.into()),
         }
     }
 
     /// As the one or the other, for a command that says whether a missing queue is made.
-    pub fn find_for(
-        state: &mut State<'_>,
-        room: RoomUid,
-        name: &QueueName,
-        create: bool,
-    ) -> Result<Result<Queue, Refusal>, TableError> {
+    pub fn find_for(state: &mut State<'_>, room: RoomUid, name: &QueueName, create: bool) -> Result<Queue, ApplyError> {
         if create { Queue::find_or_begin(state, room, name) } else { Queue::find(state, room, name) }
     }
 

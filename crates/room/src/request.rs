@@ -8,22 +8,23 @@ use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
 use conclave_types::{DocumentPath, ParticipantName, ProjectId, RoomUid, Timestamp};
 
 use crate::advance::Budget;
-use crate::apply::transact;
 use crate::codec::{Reader, Record, Writer};
 use crate::kept_outcome;
 use crate::keys::{Due, Keys};
+use crate::operation::PUSH_KIND;
 use crate::state::{State, load};
+use crate::transaction::Target;
 use crate::{Operation, Outcome, Refusal, TableError, TableReads, Tables};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeptRequest {
-    target: Target,
+    target: StoredTarget,
     outcome: Bytes,
 }
 
 /// What an operation does and to what; a stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Target {
+struct StoredTarget {
     kind: u8,
     slot: u64,
     /// 0 for a room that is being created.
@@ -33,46 +34,20 @@ struct Target {
     name: Bytes,
 }
 
-impl Target {
-    fn of_push(room: &RoomUid, path: &DocumentPath) -> Target {
-        let name = Bytes::copy_from_slice(path.as_bytes());
-        Target { kind: 7, slot: room.slot.0.into(), room: room.number.0, name }
+impl StoredTarget {
+    /// Returns none for operations whose outcome is never stored.
+    fn of(operation: &Operation) -> Option<StoredTarget> {
+        StoredTarget::new(operation.kind()?, operation.target())
     }
 
-    /// None for operations whose outcome is never kept.
-    fn of(operation: &Operation) -> Option<Target> {
-        let (kind, room, name): (u8, &RoomUid, &[u8]) = match operation {
-            Operation::CreateRoom { slot, room, .. } => {
-                let name = Bytes::copy_from_slice(room.as_bytes());
-                return Some(Target { kind: 1, slot: slot.0.into(), room: 0, name });
-            }
-            Operation::UpdateRoom { room, .. } => (2, room, &[]),
-            Operation::DeleteRoom { room, .. } => (3, room, &[]),
-            Operation::SendItems { room, queue, .. } | Operation::SendRun { room, queue, .. } => {
-                (4, room, queue.as_bytes())
-            }
-            Operation::AckDeliveries { room, queue, .. } => (5, room, queue.as_bytes()),
-            Operation::CreateDocument { room, path } => (6, room, path.as_bytes()),
-            Operation::PushUpdate { room, path, .. } => return Some(Target::of_push(room, path)),
-            Operation::RenameDocument { room, from, .. } => (8, room, from.as_bytes()),
-            Operation::DeleteDocument { room, path } => (9, room, path.as_bytes()),
-            Operation::PostMessage { room, .. } => (10, room, &[]),
-            Operation::NackDeliveries { room, queue, .. } => (11, room, queue.as_bytes()),
-            Operation::ExtendLeases { room, queue, .. } => (12, room, queue.as_bytes()),
-            Operation::ConfigureQueue { room, queue, .. } => (13, room, queue.as_bytes()),
-            Operation::CancelItems { room, queue, .. } => (14, room, queue.as_bytes()),
-            Operation::MoveItems { room, queue, .. } => (15, room, queue.as_bytes()),
-            Operation::PurgeItems { room, queue, .. } => (16, room, queue.as_bytes()),
-            Operation::CreateVersion { room, path, .. } => (17, room, path.as_bytes()),
-            Operation::DeleteVersion { room, path, .. } => (18, room, path.as_bytes()),
-            Operation::DeleteQueue { room, queue } => (19, room, queue.as_bytes()),
-            Operation::AttachSession { .. }
-            | Operation::LeaseItems { .. }
-            | Operation::RecordStreamEvent { .. }
-            | Operation::Advance(_) => return None,
+    fn new(kind: u8, target: Target<'_>) -> Option<StoredTarget> {
+        let (slot, room, name) = match target {
+            Target::Shard => return None,
+            Target::NewRoom(slot, name) => (slot, 0, name.as_bytes()),
+            Target::Room(room) => (room.slot, room.number.0, &[][..]),
+            Target::Child(room, name) => (room.slot, room.number.0, name),
         };
-        let name = Bytes::copy_from_slice(name);
-        Some(Target { kind, slot: room.slot.0.into(), room: room.number.0, name })
+        Some(StoredTarget { kind, slot: slot.0.into(), room, name: Bytes::copy_from_slice(name) })
     }
 }
 
@@ -91,7 +66,7 @@ impl Record for KeptRequest {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (kind, slot, room, name) = (reader.u8()?, reader.varint()?, reader.varint()?, reader.bytes()?);
-        let target = Target { kind, slot, room, name };
+        let target = StoredTarget { kind, slot, room, name };
         Ok(KeptRequest { target, outcome: reader.rest() })
     }
 }
@@ -103,7 +78,7 @@ pub(crate) fn run(
     request_id: &[u8],
     operation: Operation,
 ) -> Result<Outcome, TableError> {
-    let Some(target) = Target::of(&operation) else { return transact(state, operation) };
+    let Some(target) = StoredTarget::of(&operation) else { return operation.transact(state) };
     let id = Keys::request_id(project, participant, request_id);
     let key = state.keys.request(&id);
     if let Some(kept) = load::<KeptRequest>(&state.overlay, &key)? {
@@ -113,7 +88,7 @@ pub(crate) fn run(
             Ok(Outcome::Refused(Refusal::RequestIdReused))
         };
     }
-    let outcome = transact(state, operation)?;
+    let outcome = operation.transact(state)?;
     state.overlay.put(key, KeptRequest { target, outcome: kept_outcome::encode(&outcome)? }.encode());
     state.schedule(state.clock().plus_ms(REQUEST_ID_EXPIRY_MS), &Due::Request(id));
     Ok(outcome)
@@ -128,7 +103,7 @@ pub(crate) fn push_outcome(
     path: &DocumentPath,
 ) -> Result<Option<Outcome>, TableError> {
     let Some(kept) = load::<KeptRequest>(reads, &keys.request(id))? else { return Ok(None) };
-    if kept.target != Target::of_push(&room, path) {
+    if Some(kept.target) != StoredTarget::new(PUSH_KIND, Target::Child(room, path.as_bytes())) {
         return Ok(Some(Outcome::Refused(Refusal::RequestIdReused)));
     }
     kept_outcome::decode(kept.outcome).map(Some)
@@ -148,7 +123,7 @@ mod tests {
     #[test]
     fn record_bytes_are_as_they_were_first_stored() {
         let kept = KeptRequest {
-            target: Target { kind: 4, slot: 5, room: 6, name: "q".into() },
+            target: StoredTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
             outcome: Bytes::from_static(&[3, 1]),
         };
         assert_eq!(&kept.encode()[..], [2, 4, 5, 6, 1, b'q', 3, 1]);

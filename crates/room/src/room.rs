@@ -104,6 +104,10 @@ impl Record for RoomHeader {
 
 pub(crate) type Labels = BTreeMap<String, String>;
 
+fn label_bytes(labels: &Labels) -> usize {
+    labels.iter().map(|(key, value)| key.len() + value.len()).sum()
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RoomLabels {
     pub project: ProjectId,

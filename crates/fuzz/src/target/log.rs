@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use conclave_proto::log::{decode_batch, encode_batch};
+use conclave_room::operation::{DeleteRoom, PushUpdate, SendItems, UpdateRoom};
 use conclave_room::{Command, ItemOptions, Operation, Origin, SessionFrame};
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -72,7 +73,7 @@ fn origin(random: &mut Random) -> Origin {
 fn operation(random: &mut Random) -> Operation {
     let room = room(random);
     match random.below(4) {
-        0 => Operation::PushUpdate {
+        0 => Operation::PushUpdate(PushUpdate {
             room,
             path: "notes/day".parse().expect("a path"),
             create: random.once_in(2),
@@ -83,22 +84,22 @@ fn operation(random: &mut Random) -> Operation {
                 deletes: random.once_in(2),
             },
             update: Bytes::from_static(&[1, 1, 7, 3, 0, 1, 0]),
-        },
-        1 => Operation::SendItems {
+        }),
+        1 => Operation::SendItems(SendItems {
             room,
             queue: "q".parse().expect("a name"),
             create: random.once_in(2),
             sender: "ada".parse().expect("a name"),
             items: (0..random.below(4)).map(|at| Bytes::from(vec![at as u8; at])).collect(),
             options: vec![(1, ItemOptions::default())],
-        },
-        2 => Operation::UpdateRoom {
+        }),
+        2 => Operation::UpdateRoom(UpdateRoom {
             room,
             metadata: Some([("key".to_owned(), "value".to_owned())].into()),
             annotations: None,
             retention: None,
             expected_etag: random.once_in(2).then_some(300),
-        },
-        _ => Operation::DeleteRoom { room, expected_etag: None },
+        }),
+        _ => Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }),
     }
 }

@@ -6,6 +6,9 @@ use std::time::Duration;
 use conclave_proto::items::{encode_items, item_options};
 use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as AskedOverflow, State as AskedState};
+use conclave_room::operation::{
+    AckDeliveries, CancelItems, ConfigureQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, SendItems,
+};
 use conclave_room::{Configure, Operation, Overflow, QueueState, Receiver, SettingsPatch};
 use conclave_types::limits::{
     LEASE_RANGE_MS, MAX_BACKOFF_MS, MAX_BATCH_ITEMS, MAX_DEDUPLICATION_WINDOW_MS, MAX_IN_FLIGHT_RANGE,
@@ -42,7 +45,7 @@ pub fn send_items(
             options.push((index as u32, asked));
         }
     }
-    Ok(Operation::SendItems { room, queue, create: request.create.unwrap_or(true), sender, items, options })
+    Ok(Operation::SendItems(SendItems { room, queue, create: request.create.unwrap_or(true), sender, items, options }))
 }
 
 /// A body that says it is JSON is one JSON value, and not nested so deep that reading it is a danger. Nothing of it is
@@ -97,7 +100,7 @@ fn skip_string(bytes: &mut std::str::Bytes<'_>) {
 }
 
 pub fn ack_deliveries(room: RoomUid, queue: QueueName, request: v1::AckDeliveriesRequest) -> Result<Operation, Fault> {
-    Ok(Operation::AckDeliveries { room, queue, deliveries: deliveries(&request.deliveries)? })
+    Ok(Operation::AckDeliveries(AckDeliveries { room, queue, deliveries: deliveries(&request.deliveries)? }))
 }
 
 pub fn nack_deliveries(
@@ -115,7 +118,7 @@ pub fn nack_deliveries(
     if request.reason.len() > MAX_REASON_BYTES {
         return Err(Fault::too_large("reason", MAX_REASON_BYTES, request.reason.len()));
     }
-    Ok(Operation::NackDeliveries {
+    Ok(Operation::NackDeliveries(NackDeliveries {
         room,
         queue,
         deliveries: deliveries(&request.deliveries)?,
@@ -123,12 +126,12 @@ pub fn nack_deliveries(
         reject: request.reject,
         release: request.release,
         reason: request.reason,
-    })
+    }))
 }
 
 pub fn extend_leases(room: RoomUid, queue: QueueName, request: v1::ExtendLeasesRequest) -> Result<Operation, Fault> {
     let deliveries = deliveries(&request.deliveries)?;
-    Ok(Operation::ExtendLeases { room, queue, deliveries, lease_ms: lease(request.lease)? })
+    Ok(Operation::ExtendLeases(ExtendLeases { room, queue, deliveries, lease_ms: lease(request.lease)? }))
 }
 
 pub fn create_queue(room: RoomUid, queue: QueueName, request: v1::CreateQueueRequest) -> Result<Operation, Fault> {
@@ -141,7 +144,7 @@ pub fn update_queue(room: RoomUid, queue: QueueName, request: v1::UpdateQueueReq
 
 pub fn cancel_items(room: RoomUid, queue: QueueName, request: v1::CancelItemsRequest) -> Result<Operation, Fault> {
     batch_size("items", request.items.len())?;
-    Ok(Operation::CancelItems { room, queue, items: request.items })
+    Ok(Operation::CancelItems(CancelItems { room, queue, items: request.items }))
 }
 
 pub fn move_items(
@@ -155,13 +158,13 @@ pub fn move_items(
     if to.as_ref() == Some(&queue) {
         return Err(Fault::field_invalid("destination", "must be another queue"));
     }
-    Ok(Operation::MoveItems { room, queue, to, max_items })
+    Ok(Operation::MoveItems(MoveItems { room, queue, to, max_items }))
 }
 
 pub fn purge_items(room: RoomUid, queue: QueueName, request: &v1::PurgeItemsRequest) -> Result<Operation, Fault> {
     match request.max_items {
-        0 => Ok(Operation::PurgeItems { room, queue, max_items: MAX_PURGE_ITEMS }),
-        max_items @ 1..=MAX_PURGE_ITEMS => Ok(Operation::PurgeItems { room, queue, max_items }),
+        0 => Ok(Operation::PurgeItems(PurgeItems { room, queue, max_items: MAX_PURGE_ITEMS })),
+        max_items @ 1..=MAX_PURGE_ITEMS => Ok(Operation::PurgeItems(PurgeItems { room, queue, max_items })),
         _ => Err(Fault::field_invalid("max_items", "must be 1 to 1,000")),
     }
 }
@@ -261,7 +264,7 @@ fn configure(
     if settings.dead_letter_queue == Some(Some(queue.clone())) {
         return Err(Fault::field_invalid("settings.dead_letter_queue", "must be another queue"));
     }
-    Ok(Operation::ConfigureQueue { room, queue, how, settings })
+    Ok(Operation::ConfigureQueue(ConfigureQueue { room, queue, how, settings }))
 }
 
 fn patch(asked: v1::QueueSettings) -> Result<SettingsPatch, Fault> {

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_room::operation::PushUpdate;
 use conclave_room::read;
 use conclave_room::{Operation, Outcome, TableError};
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
@@ -69,7 +70,7 @@ impl Documents {
             }
         }
         let pushing = Pushing { admitted, bytes, applied: false };
-        Ok((Operation::PushUpdate { room, path, create, author, clocks, update }, pushing))
+        Ok((Operation::PushUpdate(PushUpdate { room, path, create, author, clocks, update }), pushing))
     }
 }
 

@@ -16,6 +16,7 @@ use conclave_proto::time::timestamp_of;
 use conclave_proto::v1;
 use conclave_proto::v1::Consistency;
 use conclave_proto::v1::restore_document_request::Target;
+use conclave_room::operation::CreateVersion;
 use conclave_room::{Command, DocumentView, Operation, Origin, Outcome, Refusal, VersionView, read};
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, UPDATE_PART_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
@@ -159,7 +160,7 @@ impl Restoring<'_> {
     /// Makes a version of what the document holds, unless there is one.
     async fn save(&self, bytes: u64) -> Result<Revision, Fault> {
         let (room, path, label) = (self.room, self.path.clone(), String::new());
-        let operation = Operation::CreateVersion { room, path, label, automatic: true, bytes };
+        let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
         match self.propose(operation, self.call()).await? {
             Outcome::VersionCreated { revision } => Ok(revision),
             other => Err(faults::other_outcome("restore_document", &other)),

@@ -7,6 +7,7 @@ use conclave_document::{Comparison, State, compare};
 use conclave_proto::resource::DocumentResource;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
+use conclave_room::operation::{CreateVersion, DeleteVersion};
 use conclave_room::{DocumentContent, Operation, Refusal, VersionView, read};
 use conclave_types::limits::{MAX_UNARY_BYTES, MAX_VERSION_LABEL_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid};
@@ -37,13 +38,13 @@ pub fn admit_create(
         // Apply says so, which knows.
         None => 0,
     };
-    Ok(Operation::CreateVersion { room, path, label, automatic: false, bytes })
+    Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
 }
 
 pub fn admit_delete(room: RoomUid, request: &v1::DeleteDocumentVersionRequest) -> Result<Operation, Fault> {
     let DocumentResource { path, .. } = request.name.parse::<DocumentResource>()?;
     let version = required("version", request.version)?;
-    Ok(Operation::DeleteVersion { room, path, version })
+    Ok(Operation::DeleteVersion(DeleteVersion { room, path, version }))
 }
 
 /// One page of a document's versions, the newest first. A page's token is the last version that was listed.

@@ -9,6 +9,7 @@ use conclave_proto::resource::DocumentResource;
 use conclave_proto::v1;
 use conclave_proto::v1::document_service_server::DocumentService;
 use conclave_proto::v1::server_frame::Body;
+use conclave_room::operation::RenameDocument;
 use conclave_room::{Operation, Outcome};
 use conclave_types::{DocumentPath, Revision};
 use futures::{Stream, StreamExt};
@@ -221,7 +222,7 @@ impl DocumentService for PublicApi {
         let (Located { shard, leading, uid, .. }, from) = self.locate_document(&claims, &request.name).await?;
         scope::document_edit(&claims, &from)?;
         let operation = documents::admit_rename(uid, &request)?;
-        if let Operation::RenameDocument { to, .. } = &operation {
+        if let Operation::RenameDocument(RenameDocument { to, .. }) = &operation {
             scope::document_edit(&claims, to)?;
         }
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {

@@ -7,6 +7,7 @@ use conclave_proto::resource::QueuePath;
 use conclave_proto::v1;
 use conclave_proto::v1::queue_service_server::QueueService;
 use conclave_proto::v1::server_frame::Body;
+use conclave_room::operation::DeleteQueue;
 use conclave_room::{Operation, Outcome, Receiver};
 use conclave_types::Revision;
 use futures::{Stream, StreamExt};
@@ -188,7 +189,7 @@ impl QueueService for PublicApi {
         let request = request.into_inner();
         let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.name).await?;
         scope::queue_send(&claims, &queue)?;
-        let operation = Operation::DeleteQueue { room: uid, queue };
+        let operation = Operation::DeleteQueue(DeleteQueue { room: uid, queue });
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
             Outcome::QueueDeleted { revision } => Ok(Response::new(v1::DeleteQueueResponse { revision: revision.0 })),
             other => Ok(other_outcome("delete_queue", &other)?),

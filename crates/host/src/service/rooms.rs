@@ -8,6 +8,7 @@ use conclave_proto::resource::RoomPath;
 use conclave_proto::v1;
 use conclave_proto::v1::room_service_server::RoomService;
 use conclave_proto::v1::server_frame::Body;
+use conclave_room::operation::{CreateRoom, DeleteRoom};
 use conclave_room::{Operation, Outcome};
 use conclave_types::{Revision, RoomUid};
 use futures::{Stream, StreamExt};
@@ -39,13 +40,13 @@ impl RoomService for PublicApi {
         admit::labels("annotations", &request.annotations)?;
         let (shard, slot) = self.serving.shard_of(&claims, &room)?;
         let leading = shard.leading()?;
-        let operation = Operation::CreateRoom {
+        let operation = Operation::CreateRoom(CreateRoom {
             slot,
             project: claims.project.clone(),
             room,
             metadata: request.metadata,
             annotations: request.annotations,
-        };
+        });
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
             Outcome::RoomCreated { room, revision } => {
                 let room = present_room(&shard, room)?;
@@ -110,7 +111,8 @@ impl RoomService for PublicApi {
         let request = request.into_inner();
         scope::rooms_write(&claims)?;
         let Located { shard, leading, uid, .. } = self.locate_room(&claims, &request.name).await?;
-        let operation = Operation::DeleteRoom { room: uid, expected_etag: admit::etag(uid, &request.etag)? };
+        let operation =
+            Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag: admit::etag(uid, &request.etag)? });
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
             Outcome::RoomDeleted { revision: Revision(revision) } => {
                 Ok(Response::new(v1::DeleteRoomResponse { revision }))

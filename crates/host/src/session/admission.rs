@@ -8,6 +8,7 @@ use conclave_proto::resource::{DocumentResource, SubscribedResource};
 use conclave_proto::v1;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
+use conclave_room::operation::{DeleteQueue, SendItems};
 use conclave_room::{Operation, Receiver};
 use conclave_telemetry::trace::{self, Passage};
 use conclave_types::{DocumentPath, Revision, Sequence};
@@ -97,7 +98,7 @@ impl Session {
             Asked::DeleteQueue(request) => {
                 let queue = self.at.queue(&request.name)?;
                 scope::queue_send(claims, &queue)?;
-                Admitted::Durable(Durable::DeleteQueue, Operation::DeleteQueue { room, queue })
+                Admitted::Durable(Durable::DeleteQueue, Operation::DeleteQueue(DeleteQueue { room, queue }))
             }
             Asked::CancelItems(request) => {
                 let queue = self.at.queue(&request.parent)?;
@@ -184,7 +185,7 @@ impl Session {
             }
         };
         let (room, sender) = (self.at.room, self.claims.participant.clone());
-        let operation = Operation::SendItems { room, queue, create, sender, items, options: Vec::new() };
+        let operation = Operation::SendItems(SendItems { room, queue, create, sender, items, options: Vec::new() });
         Ok(Admitted::Durable(Durable::SendItems, operation))
     }
 

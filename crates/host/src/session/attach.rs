@@ -9,6 +9,7 @@ use conclave_auth::{Claims, ResumeToken};
 use conclave_proto::limits::limits;
 use conclave_proto::resource::{QueuePath, RoomPath};
 use conclave_proto::v1;
+use conclave_room::operation::AttachSession;
 use conclave_room::{Command, Operation, Origin, Outcome, Refusal};
 use conclave_types::{AttachmentNumber, QueueName, RoomName, RoomUid, Sequence, SessionId};
 
@@ -93,14 +94,14 @@ async fn resume(
     token: &ResumeToken,
     unanswered: bool,
 ) -> Result<(SessionId, AttachmentNumber, bool), Fault> {
-    let operation = Operation::AttachSession {
+    let operation = Operation::AttachSession(AttachSession {
         room: token.room,
         session: token.session,
         owner: token.participant.clone(),
         presented: token.attachment,
         issued: token.issued,
         unacknowledged: unanswered,
-    };
+    });
     let origin = Origin::Call { participant: token.participant.clone() };
     match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),

@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bytes::Bytes;
+use conclave_room::operation::{
+    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, LeaseItems, SendItems, SendRun, UpdateRoom,
+};
 use conclave_room::{Advance, Command, MessageRetention, Operation, Receiver, Stamp};
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -137,13 +140,13 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("CreateRoomOperation", number)),
             }
         }
-        Ok(Operation::CreateRoom {
+        Ok(Operation::CreateRoom(CreateRoom {
             slot: slot(slot_number)?,
             project: self.project(project)?,
             room: room.parse()?,
             metadata,
             annotations,
-        })
+        }))
     }
 
     fn update_room(&self, body: &[u8]) -> Decoded<Operation> {
@@ -160,7 +163,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("UpdateRoomOperation", number)),
             }
         }
-        Ok(Operation::UpdateRoom { room: room.uid()?, metadata, annotations, retention, expected_etag })
+        Ok(Operation::UpdateRoom(UpdateRoom { room: room.uid()?, metadata, annotations, retention, expected_etag }))
     }
 
     fn attach_session(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -178,7 +181,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("AttachSessionOperation", number)),
             }
         }
-        Ok(Operation::AttachSession {
+        Ok(Operation::AttachSession(AttachSession {
             room: room.uid()?,
             session: session
                 .ok_or(DecodeBatchError::Missing { message: "AttachSessionOperation", field: "session" })?,
@@ -186,7 +189,7 @@ impl Decoder<'_> {
             presented: AttachmentNumber(presented),
             issued: Timestamp(issued),
             unacknowledged,
-        })
+        }))
     }
 
     fn send_items(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -204,21 +207,21 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("SendItemsOperation", number)),
             }
         }
-        Ok(Operation::SendItems {
+        Ok(Operation::SendItems(SendItems {
             room: room.uid()?,
             queue: self.queue(queue)?,
             create,
             sender: self.participant(sender)?,
             items,
             options,
-        })
+        }))
     }
 
     /// The same message for sends of one item each.
     fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
-            Operation::SendItems { room, queue, create, sender, items, options } if options.is_empty() => {
-                Ok(Operation::SendRun { room, queue, create, sender, items })
+            Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {
+                Ok(Operation::SendRun(SendRun { room, queue, create, sender, items }))
             }
             _ => Err(Malformed("an item of a run asks for something").into()),
         }
@@ -246,7 +249,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("LeaseItemsOperation", number)),
             }
         }
-        Ok(Operation::LeaseItems {
+        Ok(Operation::LeaseItems(LeaseItems {
             room: room.uid()?,
             queue: self.queue(queue)?,
             create,
@@ -257,7 +260,7 @@ impl Decoder<'_> {
             again,
             take,
             window,
-        })
+        }))
     }
 
     fn request_receiver(&mut self, body: &[u8]) -> Decoded<Receiver> {
@@ -284,7 +287,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("AckDeliveriesOperation", number)),
             }
         }
-        Ok(Operation::AckDeliveries { room: room.uid()?, queue: self.queue(queue)?, deliveries })
+        Ok(Operation::AckDeliveries(AckDeliveries { room: room.uid()?, queue: self.queue(queue)?, deliveries }))
     }
 
     /// A slice of the entry, not a copy.
@@ -342,7 +345,7 @@ fn delete_room(body: &[u8]) -> Decoded<Operation> {
             (number, _) => return Err(unknown("DeleteRoomOperation", number)),
         }
     }
-    Ok(Operation::DeleteRoom { room: room.uid()?, expected_etag })
+    Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag }))
 }
 
 fn session_receiver(body: &[u8]) -> Decoded<Receiver> {

@@ -6,6 +6,10 @@ mod queues;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use conclave_room::operation::{
+    AckDeliveries, AttachSession, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteRoom, DeleteVersion,
+    ExtendLeases, LeaseItems, NackDeliveries, PostMessage, PushUpdate, RenameDocument, SendItems, SendRun, UpdateRoom,
+};
 use conclave_room::{Advance, Command, MessageRetention, Operation, Origin, Receiver, Stamp};
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid, UpdateClocks};
 use prost::encoding::{encode_varint, encoded_len_varint};
@@ -40,17 +44,19 @@ pub(super) fn expected_bytes(command: &Command) -> usize {
 fn operation_bytes(operation: &Operation) -> usize {
     const SMALL_FIELDS: usize = 40;
     match operation {
-        Operation::SendItems { items, options, .. } => {
+        Operation::SendItems(SendItems { items, options, .. }) => {
             items.iter().map(|item| item.len() + 3).sum::<usize>() + options.len() * SMALL_FIELDS + SMALL_FIELDS
         }
-        Operation::SendRun { items, .. } => items.iter().map(|item| item.len() + 3).sum::<usize>() + SMALL_FIELDS,
-        Operation::AckDeliveries { deliveries, .. }
-        | Operation::NackDeliveries { deliveries, .. }
-        | Operation::ExtendLeases { deliveries, .. } => deliveries.len() * 8 + SMALL_FIELDS,
-        Operation::PushUpdate { path, clocks, update, .. } => {
+        Operation::SendRun(SendRun { items, .. }) => {
+            items.iter().map(|item| item.len() + 3).sum::<usize>() + SMALL_FIELDS
+        }
+        Operation::AckDeliveries(AckDeliveries { deliveries, .. })
+        | Operation::NackDeliveries(NackDeliveries { deliveries, .. })
+        | Operation::ExtendLeases(ExtendLeases { deliveries, .. }) => deliveries.len() * 8 + SMALL_FIELDS,
+        Operation::PushUpdate(PushUpdate { path, clocks, update, .. }) => {
             path.as_bytes().len() + added_bytes(clocks) + required_bytes(clocks) + update.len() + SMALL_FIELDS
         }
-        Operation::PostMessage { message, .. } => message.len() + SMALL_FIELDS,
+        Operation::PostMessage(PostMessage { message, .. }) => message.len() + SMALL_FIELDS,
         _ => SMALL_FIELDS,
     }
 }
@@ -78,14 +84,16 @@ fn origin(out: &mut Vec<u8>, origin: &Origin) {
 fn operation(out: &mut Vec<u8>, operation: &Operation) {
     let expected = operation_bytes(operation);
     match operation {
-        Operation::CreateRoom { slot, project, room, metadata, annotations } => nested(out, 10, expected, |out| {
-            uint(out, 1, u64::from(slot.0));
-            bytes(out, 2, project.as_bytes());
-            bytes(out, 3, room.as_bytes());
-            labels(out, 4, metadata);
-            labels(out, 5, annotations);
-        }),
-        Operation::UpdateRoom { room: uid, metadata, annotations, retention: kept, expected_etag } => {
+        Operation::CreateRoom(CreateRoom { slot, project, room, metadata, annotations }) => {
+            nested(out, 10, expected, |out| {
+                uint(out, 1, u64::from(slot.0));
+                bytes(out, 2, project.as_bytes());
+                bytes(out, 3, room.as_bytes());
+                labels(out, 4, metadata);
+                labels(out, 5, annotations);
+            })
+        }
+        Operation::UpdateRoom(UpdateRoom { room: uid, metadata, annotations, retention: kept, expected_etag }) => {
             nested(out, 11, expected, |out| {
                 room(out, *uid);
                 metadata.iter().for_each(|entries| labels(out, 3, entries));
@@ -94,11 +102,11 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 kept.iter().for_each(|kept| retention(out, kept));
             });
         }
-        Operation::DeleteRoom { room: uid, expected_etag } => nested(out, 12, expected, |out| {
+        Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag }) => nested(out, 12, expected, |out| {
             room(out, *uid);
             optional_uint(out, 3, *expected_etag);
         }),
-        Operation::AttachSession { room: uid, session, owner, presented, issued, unacknowledged } => {
+        Operation::AttachSession(AttachSession { room: uid, session, owner, presented, issued, unacknowledged }) => {
             nested(out, 13, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, &session.0);
@@ -108,16 +116,16 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 flag(out, 7, *unacknowledged);
             });
         }
-        Operation::SendItems { room: uid, queue, create, sender, items, options } => {
+        Operation::SendItems(SendItems { room: uid, queue, create, sender, items, options }) => {
             nested(out, 14, expected, |out| {
                 send(out, *uid, queue, *create, sender, items);
                 options.iter().for_each(|(index, options)| queues::item_options(out, *index, options));
             });
         }
-        Operation::SendRun { room, queue, create, sender, items } => {
+        Operation::SendRun(SendRun { room, queue, create, sender, items }) => {
             nested(out, 34, expected, |out| send(out, *room, queue, *create, sender, items));
         }
-        Operation::LeaseItems {
+        Operation::LeaseItems(LeaseItems {
             room: uid,
             queue,
             create,
@@ -128,7 +136,7 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
             again,
             take,
             window,
-        } => {
+        }) => {
             nested(out, 15, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, queue.as_bytes());
@@ -142,24 +150,24 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 uint(out, 12, u64::from(*window));
             });
         }
-        Operation::AckDeliveries { room: uid, queue, deliveries } => nested(out, 16, expected, |out| {
+        Operation::AckDeliveries(AckDeliveries { room: uid, queue, deliveries }) => nested(out, 16, expected, |out| {
             room(out, *uid);
             bytes(out, 3, queue.as_bytes());
             deliveries.iter().for_each(|delivery| acked(out, *delivery));
         }),
-        Operation::NackDeliveries { .. }
-        | Operation::ExtendLeases { .. }
-        | Operation::RecordStreamEvent { .. }
-        | Operation::ConfigureQueue { .. }
-        | Operation::DeleteQueue { .. }
-        | Operation::CancelItems { .. }
-        | Operation::MoveItems { .. }
-        | Operation::PurgeItems { .. } => queues::operation(out, operation, expected),
-        Operation::CreateDocument { room: uid, path } => nested(out, 18, expected, |out| {
+        Operation::NackDeliveries(_)
+        | Operation::ExtendLeases(_)
+        | Operation::RecordStreamEvent(_)
+        | Operation::ConfigureQueue(_)
+        | Operation::DeleteQueue(_)
+        | Operation::CancelItems(_)
+        | Operation::MoveItems(_)
+        | Operation::PurgeItems(_) => queues::operation(out, operation, expected),
+        Operation::CreateDocument(CreateDocument { room: uid, path }) => nested(out, 18, expected, |out| {
             room(out, *uid);
             bytes(out, 3, path.as_bytes());
         }),
-        Operation::PushUpdate { room: uid, path, create, author, clocks: known, update } => {
+        Operation::PushUpdate(PushUpdate { room: uid, path, create, author, clocks: known, update }) => {
             nested(out, 19, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, path.as_bytes());
@@ -169,16 +177,16 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 bytes(out, 9, update);
             });
         }
-        Operation::RenameDocument { room: uid, from, to } => nested(out, 20, expected, |out| {
+        Operation::RenameDocument(RenameDocument { room: uid, from, to }) => nested(out, 20, expected, |out| {
             room(out, *uid);
             bytes(out, 3, from.as_bytes());
             bytes(out, 4, to.as_bytes());
         }),
-        Operation::DeleteDocument { room: uid, path } => nested(out, 21, expected, |out| {
+        Operation::DeleteDocument(DeleteDocument { room: uid, path }) => nested(out, 21, expected, |out| {
             room(out, *uid);
             bytes(out, 3, path.as_bytes());
         }),
-        Operation::CreateVersion { room: uid, path, label, automatic, bytes: size } => {
+        Operation::CreateVersion(CreateVersion { room: uid, path, label, automatic, bytes: size }) => {
             nested(out, 31, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, path.as_bytes());
@@ -187,12 +195,12 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 uint(out, 6, *size);
             })
         }
-        Operation::DeleteVersion { room: uid, path, version } => nested(out, 32, expected, |out| {
+        Operation::DeleteVersion(DeleteVersion { room: uid, path, version }) => nested(out, 32, expected, |out| {
             room(out, *uid);
             bytes(out, 3, path.as_bytes());
             uint(out, 4, version.0);
         }),
-        Operation::PostMessage { room: uid, sender, message } => nested(out, 22, expected, |out| {
+        Operation::PostMessage(PostMessage { room: uid, sender, message }) => nested(out, 22, expected, |out| {
             room(out, *uid);
             bytes(out, 3, sender.as_bytes());
             bytes(out, 4, message);

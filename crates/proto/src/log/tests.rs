@@ -2,6 +2,10 @@
 
 mod strategies;
 
+use conclave_room::operation::{
+    CreateDocument, CreateVersion, DeleteDocument, DeleteQueue, DeleteVersion, NackDeliveries, PostMessage, PushUpdate,
+    RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
+};
 use conclave_room::{Advance, MessageRetention, Operation, Origin, SessionFrame, StreamEvent};
 use conclave_types::{
     AddedClocks, AttachmentNumber, DeliveryId, ParticipantName, RequiredClock, Revision, RoomNumber, RoomUid, Sequence,
@@ -61,14 +65,14 @@ fn send_of(items: Vec<Bytes>) -> Command {
             sequence: Sequence(2),
             acknowledged: Sequence(1),
         }),
-        operation: Operation::SendItems {
+        operation: Operation::SendItems(SendItems {
             room,
             queue: "jobs".parse().expect("a valid name"),
             create: true,
             sender: owner,
             items,
             options: vec![],
-        },
+        }),
     }
 }
 
@@ -130,7 +134,7 @@ fn an_entry_says_which_rules_it_is_applied_by() {
 fn a_repetition_keeps_its_bytes() {
     let push = |clock| Command {
         origin: Origin::Host,
-        operation: Operation::PushUpdate {
+        operation: Operation::PushUpdate(PushUpdate {
             room: RoomUid { slot: Slot(7), number: RoomNumber(300) },
             path: "a".parse().expect("a valid path"),
             create: true,
@@ -141,7 +145,7 @@ fn a_repetition_keeps_its_bytes() {
                 deletes: clock == 4,
             },
             update: Bytes::from_static(&[1, 2]),
-        },
+        }),
     };
     let mut again = send_of(vec![Bytes::from_static(b"\x0a\x02ho"), Bytes::new()]);
     if let Origin::Session(frame) = &mut again.origin {
@@ -205,25 +209,25 @@ fn operations_on_documents_and_rooms_keep_their_bytes() {
     };
     let retention = MessageRetention { max_messages: 10, max_bytes: 300, max_age_ms: Some(5) };
     let operations = [
-        Operation::CreateDocument { room, path: path() },
-        Operation::PushUpdate {
+        Operation::CreateDocument(CreateDocument { room, path: path() }),
+        Operation::PushUpdate(PushUpdate {
             room,
             path: path(),
             create: true,
             author: ada.clone(),
             clocks,
             update: Bytes::from_static(&[1, 2]),
-        },
-        Operation::RenameDocument { room, from: path(), to: "c".parse().expect("a valid path") },
-        Operation::DeleteDocument { room, path: path() },
-        Operation::PostMessage { room, sender: ada, message: Bytes::from_static(&[3]) },
-        Operation::UpdateRoom {
+        }),
+        Operation::RenameDocument(RenameDocument { room, from: path(), to: "c".parse().expect("a valid path") }),
+        Operation::DeleteDocument(DeleteDocument { room, path: path() }),
+        Operation::PostMessage(PostMessage { room, sender: ada, message: Bytes::from_static(&[3]) }),
+        Operation::UpdateRoom(UpdateRoom {
             room,
             metadata: None,
             annotations: None,
             retention: Some(retention),
             expected_etag: None,
-        },
+        }),
     ];
     let commands = operations.map(|operation| Command { origin: Origin::Host, operation });
     assert_eq!(
@@ -247,8 +251,8 @@ fn operations_on_versions_keep_their_bytes() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let path = || "a/b".parse().expect("a valid path");
     let operations = [
-        Operation::CreateVersion { room, path: path(), label: "x".into(), automatic: true, bytes: 300 },
-        Operation::DeleteVersion { room, path: path(), version: Revision(300) },
+        Operation::CreateVersion(CreateVersion { room, path: path(), label: "x".into(), automatic: true, bytes: 300 }),
+        Operation::DeleteVersion(DeleteVersion { room, path: path(), version: Revision(300) }),
     ];
     let commands = operations.map(|operation| Command { origin: Origin::Host, operation });
     let create = "1a170a00fa0112080710ac021a03612f62220178280130ac02";
@@ -261,8 +265,8 @@ fn deletion_and_release_keep_their_bytes() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let queue = || "jobs".parse().expect("a valid name");
     let operations = [
-        Operation::DeleteQueue { room, queue: queue() },
-        Operation::NackDeliveries {
+        Operation::DeleteQueue(DeleteQueue { room, queue: queue() }),
+        Operation::NackDeliveries(NackDeliveries {
             room,
             queue: queue(),
             deliveries: vec![DeliveryId { item: 1, attempt: 1 }],
@@ -270,7 +274,7 @@ fn deletion_and_release_keep_their_bytes() {
             reject: false,
             release: true,
             reason: String::new(),
-        },
+        }),
     ];
     let commands = operations.map(|operation| Command { origin: Origin::Host, operation });
     let delete = "1a100a008a020b080710ac021a046a6f6273";
@@ -281,12 +285,14 @@ fn deletion_and_release_keep_their_bytes() {
 #[test]
 fn stream_event_keeps_its_bytes() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
-    let note = |event| Operation::RecordStreamEvent {
-        room,
-        queue: "jobs".parse().expect("a valid name"),
-        consumer: "w".to_owned(),
-        participant: "ada".parse().expect("a valid name"),
-        event,
+    let note = |event| {
+        Operation::RecordStreamEvent(RecordStreamEvent {
+            room,
+            queue: "jobs".parse().expect("a valid name"),
+            consumer: "w".to_owned(),
+            participant: "ada".parse().expect("a valid name"),
+            event,
+        })
     };
     for (event, number) in [(StreamEvent::Started, 1), (StreamEvent::Resumed, 2), (StreamEvent::Disconnected, 3)] {
         let command = Command { origin: Origin::Host, operation: note(event) };
@@ -318,20 +324,20 @@ fn clocks_that_are_not_whole_are_refused() {
 fn payloads_are_slices_of_the_entry() {
     let entry = encode_batch(Timestamp(1), &[send_of(vec![Bytes::from(vec![5; 1_000])])]);
     let (_, commands) = decode_batch(entry.clone()).expect("a batch");
-    let Operation::SendItems { items, .. } = &commands[0].operation else { panic!("a send") };
+    let Operation::SendItems(SendItems { items, .. }) = &commands[0].operation else { panic!("a send") };
     assert!(entry.as_ptr_range().contains(&items[0].as_ptr()));
 
-    let push = Operation::PushUpdate {
+    let push = Operation::PushUpdate(PushUpdate {
         room: RoomUid { slot: Slot(7), number: RoomNumber(300) },
         path: "a".parse().expect("a valid path"),
         create: true,
         author: "ada".parse().expect("a valid name"),
         clocks: UpdateClocks::default(),
         update: Bytes::from(vec![5; 1_000]),
-    };
+    });
     let entry = encode_batch(Timestamp(1), &[Command { origin: Origin::Host, operation: push }]);
     let (_, commands) = decode_batch(entry.clone()).expect("a batch");
-    let Operation::PushUpdate { update, .. } = &commands[0].operation else { panic!("a push") };
+    let Operation::PushUpdate(PushUpdate { update, .. }) = &commands[0].operation else { panic!("a push") };
     assert!(entry.as_ptr_range().contains(&update.as_ptr()));
 }
 

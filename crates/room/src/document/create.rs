@@ -4,15 +4,31 @@
 use conclave_types::{DocumentPath, RoomUid};
 
 use super::Document;
+use crate::Outcome;
 use crate::state::State;
-use crate::{Outcome, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
 
-pub(crate) fn create(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Outcome, TableError> {
-    let document = match Document::find_or_begin(state, room, path)? {
-        Ok(document) => document,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let (number, created) = (document.number, document.is_new);
-    let revision = if created { document.store(state)? } else { document.header.revision };
-    Ok(Outcome::DocumentReady { document: number, created, revision })
+/// Creates a document if it is missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateDocument {
+    pub room: RoomUid,
+    pub path: DocumentPath,
+}
+
+impl Apply for CreateDocument {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.path.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.path.as_bytes().len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let CreateDocument { room, ref path } = self;
+        let document = Document::find_or_begin(state, room, path)?;
+        let (number, created) = (document.number, document.is_new);
+        let revision = if created { document.store(state)? } else { document.header.revision };
+        Ok(Outcome::DocumentReady { document: number, created, revision })
+    }
 }

@@ -12,6 +12,7 @@ use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::Due;
 use crate::state::{State, load};
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, TableError, TableReads, Tables};
 
 /// Most clocks and versions of one document removed by one `Advance`: a quarter of its usual limit is left to others.
@@ -36,23 +37,38 @@ impl Record for DroppedDocument {
     }
 }
 
-pub(crate) fn delete(state: &mut State<'_>, room: RoomUid, path: DocumentPath) -> Result<Outcome, TableError> {
-    let document = match Document::find(state, room, &path)? {
-        Ok(document) => document.number,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    former::remember(state, room, document, &path)?;
-    let revision = state.next_revision(room)?;
-    state.set_document_number(room, path.clone(), None);
-    state.set_document(room, document, None);
-    if let Some(mut header) = state.room(room)? {
-        header.live_documents = header.live_documents.saturating_sub(1);
-        state.set_room(room, Some(header));
+/// Deletes a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteDocument {
+    pub room: RoomUid,
+    pub path: DocumentPath,
+}
+
+impl Apply for DeleteDocument {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.path.as_bytes())
     }
-    set_due(state, room, document, state.clock());
-    changes::record(state, room, revision, document, PathChange::Deleted { path })?;
-    state.emit(Effect::DocumentDropped { room, document });
-    Ok(Outcome::DocumentDeleted { revision })
+
+    fn payload_bytes(&self) -> usize {
+        self.path.as_bytes().len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let DeleteDocument { room, path } = self;
+        let document = Document::find(state, room, &path)?.number;
+        former::remember(state, room, document, &path)?;
+        let revision = state.next_revision(room)?;
+        state.set_document_number(room, path.clone(), None);
+        state.set_document(room, document, None);
+        if let Some(mut header) = state.room(room)? {
+            header.live_documents = header.live_documents.saturating_sub(1);
+            state.set_room(room, Some(header));
+        }
+        set_due(state, room, document, state.clock());
+        changes::record(state, room, revision, document, PathChange::Deleted { path })?;
+        state.emit(Effect::DocumentDropped { room, document });
+        Ok(Outcome::DocumentDeleted { revision })
+    }
 }
 
 fn set_due(state: &mut State<'_>, room: RoomUid, document: DocumentNumber, due: Timestamp) {

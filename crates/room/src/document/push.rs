@@ -11,41 +11,52 @@ use super::Document;
 use crate::codec::Record;
 use crate::local::UpdateRecord;
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{ChangeKind, Outcome, Refusal, TableError};
 
-pub(crate) struct Push {
+/// Appends a checked update if the document's clocks are where it expects them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PushUpdate {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub create: bool,
     pub author: ParticipantName,
+    /// As the leader's validator read them; never derived from the bytes here.
     pub clocks: UpdateClocks,
     pub update: Bytes,
 }
 
-impl Push {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
+impl Apply for PushUpdate {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.path.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        // A client and a clock have at most eight bytes each.
+        let clocks = self.clocks.added.len() * 24 + self.clocks.required.len() * 16;
+        self.path.as_bytes().len() + self.update.len() + clocks
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         state.act_as(&self.author);
-        let found = if self.create {
-            Document::find_or_begin(state, self.room, &self.path)?
-        } else {
-            Document::find(state, self.room, &self.path)?
-        };
-        let document = match found {
-            Ok(document) => document,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
+        let document = match self.create {
+            true => Document::find_or_begin(state, self.room, &self.path)?,
+            false => Document::find(state, self.room, &self.path)?,
         };
         let (room, number) = (self.room, document.number);
         match self.clocks.fit(|client| state.document_clock(room, number, client))? {
-            Fit::Gap => Ok(Outcome::Refused(Refusal::NeedSync)),
+            Fit::Gap => Err(Refusal::NeedSync.into()),
             // An empty update still makes the document that it asks for.
             Fit::Known if document.is_new => Ok(Outcome::Pushed { revision: document.store(state)? }),
             Fit::Known => Ok(Outcome::Pushed { revision: document.header.revision }),
-            Fit::New => self.append(state, document),
+            Fit::New => Ok(self.append(state, document)?),
         }
     }
+}
 
+impl PushUpdate {
     fn append(self, state: &mut State<'_>, mut document: Document) -> Result<Outcome, TableError> {
-        let Push { room, path, author, clocks, update, .. } = self;
+        let PushUpdate { room, path, author, clocks, update, .. } = self;
         let number = document.number;
         document.header.updates += 1;
         document.header.bytes += update.len() as u64;

@@ -5,30 +5,42 @@ use conclave_types::{DocumentPath, RoomUid};
 use super::changes::{self, PathChange};
 use super::{Document, former};
 use crate::state::State;
-use crate::{Outcome, Refusal, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, Refusal};
 
-pub(crate) fn rename(
-    state: &mut State<'_>,
-    room: RoomUid,
-    from: DocumentPath,
-    to: DocumentPath,
-) -> Result<Outcome, TableError> {
-    let mut document = match Document::find(state, room, &from)? {
-        Ok(document) => document,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    if from == to {
-        return Ok(Outcome::DocumentRenamed { revision: document.header.revision });
+/// Gives a document another path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RenameDocument {
+    pub room: RoomUid,
+    pub from: DocumentPath,
+    pub to: DocumentPath,
+}
+
+impl Apply for RenameDocument {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.from.as_bytes())
     }
-    if state.document_number(room, &to)?.is_some() {
-        return Ok(Outcome::Refused(Refusal::DocumentExists));
+
+    fn payload_bytes(&self) -> usize {
+        self.from.as_bytes().len() + self.to.as_bytes().len()
     }
-    let number = document.number;
-    former::remember(state, room, number, &from)?;
-    document.header.path = to.clone();
-    state.set_document_number(room, from.clone(), None);
-    state.set_document_number(room, to.clone(), Some(number));
-    let revision = document.store(state)?;
-    changes::record(state, room, revision, number, PathChange::Renamed { from, to })?;
-    Ok(Outcome::DocumentRenamed { revision })
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let RenameDocument { room, from, to } = self;
+        let mut document = Document::find(state, room, &from)?;
+        if from == to {
+            return Ok(Outcome::DocumentRenamed { revision: document.header.revision });
+        }
+        if state.document_number(room, &to)?.is_some() {
+            return Err(Refusal::DocumentExists.into());
+        }
+        let number = document.number;
+        former::remember(state, room, number, &from)?;
+        document.header.path = to.clone();
+        state.set_document_number(room, from.clone(), None);
+        state.set_document_number(room, to.clone(), Some(number));
+        let revision = document.store(state)?;
+        changes::record(state, room, revision, number, PathChange::Renamed { from, to })?;
+        Ok(Outcome::DocumentRenamed { revision })
+    }
 }

@@ -6,31 +6,47 @@ use conclave_types::{ParticipantName, RoomUid};
 use super::MessageRecord;
 use crate::codec::Record;
 use crate::state::State;
-use crate::{ChangeKind, Outcome, Refusal, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{ChangeKind, Outcome, Refusal};
 
-pub(crate) fn post(
-    state: &mut State<'_>,
-    room: RoomUid,
-    sender: ParticipantName,
-    message: Bytes,
-) -> Result<Outcome, TableError> {
-    state.act_as(&sender);
-    if state.active_room(room)?.is_none() {
-        return Ok(Outcome::Refused(Refusal::RoomNotFound));
-    }
-    let (revision, time) = (state.next_revision(room)?, state.clock());
-    let mut log = state.message_log(room)?;
-    if log.count == 0 {
-        log.oldest = time;
-    }
-    log.count += 1;
-    log.bytes += message.len() as u64;
-    log.last = revision;
-    log.watch(state, room);
-    state.set_message_log(room, log);
+/// Posts to the room's log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PostMessage {
+    pub room: RoomUid,
+    pub sender: ParticipantName,
+    /// `NewMessage` as the client sent it; never opened here.
+    pub message: Bytes,
+}
 
-    let record = MessageRecord { time, sender, session: state.actor().session, message };
-    state.overlay.put(state.keys.message(room, revision), record.encode());
-    state.emit_change(room, revision, ChangeKind::MessagePosted { message: record.message });
-    Ok(Outcome::Posted { revision })
+impl Apply for PostMessage {
+    fn target(&self) -> Target<'_> {
+        Target::Room(self.room)
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.message.len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let PostMessage { room, sender, message } = self;
+        state.act_as(&sender);
+        if state.active_room(room)?.is_none() {
+            return Err(Refusal::RoomNotFound.into());
+        }
+        let (revision, time) = (state.next_revision(room)?, state.clock());
+        let mut log = state.message_log(room)?;
+        if log.count == 0 {
+            log.oldest = time;
+        }
+        log.count += 1;
+        log.bytes += message.len() as u64;
+        log.last = revision;
+        log.watch(state, room);
+        state.set_message_log(room, log);
+
+        let record = MessageRecord { time, sender, session: state.actor().session, message };
+        state.overlay.put(state.keys.message(room, revision), record.encode());
+        state.emit_change(room, revision, ChangeKind::MessagePosted { message: record.message });
+        Ok(Outcome::Posted { revision })
+    }
 }

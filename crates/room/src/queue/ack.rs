@@ -11,42 +11,50 @@ use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid};
 use super::pack::{FIRST_ATTEMPT, Places};
 use super::{InFlight, LossMark, Packed, Past, Queue};
 use crate::state::{State, load};
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables};
 
-pub(crate) fn ack(
-    state: &mut State<'_>,
-    room: RoomUid,
-    name: &QueueName,
-    deliveries: &[DeliveryId],
-) -> Result<Outcome, TableError> {
-    let mut queue = match Queue::find(state, room, name)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let judged = match judge_all(state, &queue, deliveries)? {
-        Ok(judged) => judged,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let Judged { results, current } = judged;
-    if current.is_empty() {
-        let revision = state.revision(room)?;
-        return Ok(Outcome::Settled { results, revision });
+/// Acknowledges deliveries, which removes their items.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AckDeliveries {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub deliveries: Vec<DeliveryId>,
+}
+
+impl Apply for AckDeliveries {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    let mut consumers: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    let mut remembered = Vec::with_capacity(current.len());
-    for (item, held) in &current {
-        remembered.push((*item, held.attempt()));
-        consumers.entry(held.consumer()).or_default().push(*item);
+
+    fn payload_bytes(&self) -> usize {
+        self.deliveries.len() * 16
     }
-    settle_all(state, &mut queue, &current)?;
-    queue.remember_acked(state, &remembered)?;
-    for (consumer, items) in consumers {
-        queue.consumer_left(state, consumer, &items)?;
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let AckDeliveries { room, queue: ref name, ref deliveries } = self;
+        let mut queue = Queue::find(state, room, name)?;
+        let Judged { results, current } = judge_all(state, &queue, deliveries)?;
+        if current.is_empty() {
+            let revision = state.revision(room)?;
+            return Ok(Outcome::Settled { results, revision });
+        }
+        let mut consumers: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+        let mut remembered = Vec::with_capacity(current.len());
+        for (item, held) in &current {
+            remembered.push((*item, held.attempt()));
+            consumers.entry(held.consumer()).or_default().push(*item);
+        }
+        settle_all(state, &mut queue, &current)?;
+        queue.remember_acked(state, &remembered)?;
+        for (consumer, items) in consumers {
+            queue.consumer_left(state, consumer, &items)?;
+        }
+        let (acked, clock) = (current.len() as u64, state.clock());
+        queue.header.totals.acked += acked;
+        queue.header.meter.at(clock).acked += acked;
+        Ok(Outcome::Settled { results, revision: queue.store(state)? })
     }
-    let (acked, clock) = (current.len() as u64, state.clock());
-    queue.header.totals.acked += acked;
-    queue.header.meter.at(clock).acked += acked;
-    Ok(Outcome::Settled { results, revision: queue.store(state)? })
 }
 
 /// What was found out about deliveries that a command names.
@@ -118,16 +126,12 @@ impl Held {
 }
 
 /// Judges deliveries before anything is changed. One that the queue never issued refuses them all.
-pub(crate) fn judge_all(
-    state: &mut State<'_>,
-    queue: &Queue,
-    deliveries: &[DeliveryId],
-) -> Result<Result<Judged, Refusal>, TableError> {
+pub(crate) fn judge_all(state: &mut State<'_>, queue: &Queue, deliveries: &[DeliveryId]) -> Result<Judged, ApplyError> {
     let mut judged = Judged { results: Vec::with_capacity(deliveries.len()), current: Vec::new() };
     let mut settled = BTreeSet::new();
     for (delivery, index) in deliveries.iter().zip(0..) {
         let result = match judge(state, queue, *delivery)? {
-            Verdict::Unknown => return Ok(Err(Refusal::DeliveryUnknown { index })),
+            Verdict::Unknown => return Err(Refusal::DeliveryUnknown { index }.into()),
             Verdict::Current(_) if !settled.insert(delivery.item) => DeliveryResult::AlreadyDone,
             Verdict::Current(held) => {
                 judged.current.push((delivery.item, held));
@@ -137,7 +141,7 @@ pub(crate) fn judge_all(
         };
         judged.results.push(result);
     }
-    Ok(Ok(judged))
+    Ok(judged)
 }
 
 enum Verdict {

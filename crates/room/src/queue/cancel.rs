@@ -7,45 +7,57 @@ use conclave_types::{QueueName, RoomUid};
 use super::Queue;
 use super::place::Left;
 use crate::state::State;
-use crate::{CancelResult, Outcome, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{CancelResult, Outcome};
 
-pub(crate) fn cancel(
-    state: &mut State<'_>,
-    room: RoomUid,
-    name: &QueueName,
-    items: &[u64],
-) -> Result<Outcome, TableError> {
-    let mut queue = match Queue::find(state, room, name)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let mut results = Vec::with_capacity(items.len());
-    let (mut cancelled, mut by_time) = (0, BTreeMap::<_, BTreeSet<u64>>::new());
-    for number in items {
-        queue.unpack_fresh(state, *number)?;
-        let Some(item) = queue.find_item(state, *number)? else {
-            let packed = state.packed(room, queue.number, *number)?;
-            let is_leased = packed.is_some_and(|packed| packed.lease().is_some());
-            results.push(if is_leased { CancelResult::InFlight } else { CancelResult::Gone });
-            continue;
-        };
-        results.push(match queue.leave(state, *number, &item)? {
-            Left::InFlight => CancelResult::InFlight,
-            Left::Waiting(_) => {
-                queue.remove(state, *number, &item)?;
-                cancelled += 1;
-                by_time.entry(item.send_time).or_default().insert(*number);
-                CancelResult::Cancelled
-            }
-        });
+/// Removes items that are not leased.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CancelItems {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub items: Vec<u64>,
+}
+
+impl Apply for CancelItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    let revision = match cancelled {
-        0 => state.revision(room)?,
-        _ => {
-            queue.forget_sent(state, &by_time)?;
-            queue.header.totals.removed += cancelled;
-            queue.store(state)?
+
+    fn payload_bytes(&self) -> usize {
+        self.items.len() * 8
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let CancelItems { room, queue: ref name, ref items } = self;
+        let mut queue = Queue::find(state, room, name)?;
+        let mut results = Vec::with_capacity(items.len());
+        let (mut cancelled, mut by_time) = (0, BTreeMap::<_, BTreeSet<u64>>::new());
+        for number in items {
+            queue.unpack_fresh(state, *number)?;
+            let Some(item) = queue.find_item(state, *number)? else {
+                let packed = state.packed(room, queue.number, *number)?;
+                let is_leased = packed.is_some_and(|packed| packed.lease().is_some());
+                results.push(if is_leased { CancelResult::InFlight } else { CancelResult::Gone });
+                continue;
+            };
+            results.push(match queue.leave(state, *number, &item)? {
+                Left::InFlight => CancelResult::InFlight,
+                Left::Waiting(_) => {
+                    queue.remove(state, *number, &item)?;
+                    cancelled += 1;
+                    by_time.entry(item.send_time).or_default().insert(*number);
+                    CancelResult::Cancelled
+                }
+            });
         }
-    };
-    Ok(Outcome::ItemsCancelled { results, revision })
+        let revision = match cancelled {
+            0 => state.revision(room)?,
+            _ => {
+                queue.forget_sent(state, &by_time)?;
+                queue.header.totals.removed += cancelled;
+                queue.store(state)?
+            }
+        };
+        Ok(Outcome::ItemsCancelled { results, revision })
+    }
 }

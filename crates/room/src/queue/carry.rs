@@ -10,6 +10,7 @@ use super::send::MAX_DROPS;
 use super::{Item, Queue, QueueState};
 use crate::advance::{Budget, MAX_TOUCHED_BYTES};
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
 /// Items that stay which one redrive passes over.
@@ -17,33 +18,41 @@ const MAX_PASSED_OVER: usize = 1_024;
 /// Bytes of items after which one command moves no more.
 const MAX_CARRIED_BYTES: usize = 1 << 20;
 
-pub(crate) fn carry(
-    state: &mut State<'_>,
-    room: RoomUid,
-    from: &QueueName,
-    to: Option<&QueueName>,
-    max_items: u32,
-) -> Result<Outcome, TableError> {
-    if to == Some(from) {
-        return Ok(Outcome::Refused(Refusal::SameQueue));
+/// Moves the first ready items behind the last of another queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveItems {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    /// None: dead letters, each to where it died.
+    pub to: Option<QueueName>,
+    pub max_items: u32,
+}
+
+impl Apply for MoveItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    let mut source = match Queue::find(state, room, from)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let carried = match to {
-        Some(to) => carry_to(state, &mut source, to, max_items as usize)?,
-        None => carry_back(state, &mut source, max_items as usize)?,
-    };
-    let Carried { moved, revision, refusal } = carried;
-    let left = source.header.ready() + source.header.grouped;
-    match (revision, refusal) {
-        (_, Some(refusal)) => Ok(Outcome::Refused(refusal)),
-        (None, None) => Ok(Outcome::ItemsMoved { moved, left, revision: state.revision(room)? }),
-        (Some(revision), None) => {
-            source.header.totals.removed += moved;
-            source.store_at(state, revision)?;
-            Ok(Outcome::ItemsMoved { moved, left, revision })
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let MoveItems { room, queue: ref from, ref to, max_items } = self;
+        if to.as_ref() == Some(from) {
+            return Err(Refusal::SameQueue.into());
+        }
+        let mut source = Queue::find(state, room, from)?;
+        let carried = match to {
+            Some(to) => carry_to(state, &mut source, to, max_items as usize)?,
+            None => carry_back(state, &mut source, max_items as usize)?,
+        };
+        let Carried { moved, revision, refusal } = carried;
+        let left = source.header.ready() + source.header.grouped;
+        match (revision, refusal) {
+            (_, Some(refusal)) => Err(refusal.into()),
+            (None, None) => Ok(Outcome::ItemsMoved { moved, left, revision: state.revision(room)? }),
+            (Some(revision), None) => {
+                source.header.totals.removed += moved;
+                source.store_at(state, revision)?;
+                Ok(Outcome::ItemsMoved { moved, left, revision })
+            }
         }
     }
 }
@@ -82,7 +91,7 @@ impl Carried {
 }
 
 /// The first ready items to a queue that is named.
-fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usize) -> Result<Carried, TableError> {
+fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usize) -> Result<Carried, ApplyError> {
     let (mut carried, mut bytes, mut reader) = (Carried::default(), 0, ItemReader::default());
     let mut drops = Budget::new(MAX_DROPS);
     for spot in source.ready_items(state, most, MAX_CARRIED_BYTES)? {
@@ -91,12 +100,9 @@ fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usi
         if bytes > MAX_CARRIED_BYTES && carried.moved > 0 {
             break;
         }
-        let mut target = match open_target(state, source.room, to)? {
-            Ok(target) => target,
-            Err(refusal) => return Ok(Carried { refusal: Some(refusal), ..carried }),
-        };
+        let mut target = open_target(state, source.room, to)?;
         if !target.make_room(state, 1, item.item.len() as u64, &mut drops)? {
-            return Ok(Carried { refusal: Some(Refusal::QueueFull), ..carried });
+            return Err(Refusal::QueueFull.into());
         }
         carried.take(state, source, spot.number, item, target)?;
     }
@@ -116,10 +122,11 @@ fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<
         let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
         let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
         let size = item.item.len();
-        let target = match open_target(state, source.room, &origin)? {
+        let target = match open_target(state, source.room, &origin) {
             Ok(target) if target.has_room(1, size as u64) => Ok(target),
             Ok(_) => Err(Refusal::QueueFull),
-            Err(refusal) => Err(refusal),
+            Err(ApplyError::Refused(refusal)) => Err(refusal),
+            Err(ApplyError::Table(error)) => return Err(error),
         };
         match target {
             Ok(_) if carried.moved > 0 && bytes + size > MAX_CARRIED_BYTES => break,
@@ -135,12 +142,12 @@ fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<
 }
 
 /// A queue that takes items, made if it is missing: the one that a letter died in may be gone.
-fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Result<Queue, Refusal>, TableError> {
-    let found = Queue::find_or_begin(state, room, name)?;
-    Ok(found.and_then(|target| match target.header.settings.state {
-        QueueState::Closed => Err(Refusal::QueueClosed),
+fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
+    let target = Queue::find_or_begin(state, room, name)?;
+    match target.header.settings.state {
+        QueueState::Closed => Err(Refusal::QueueClosed.into()),
         QueueState::Active | QueueState::Paused => Ok(target),
-    }))
+    }
 }
 
 impl Queue {

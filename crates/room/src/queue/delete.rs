@@ -12,34 +12,47 @@ use super::{Queue, Standing};
 use crate::codec::damaged;
 use crate::keys::QueueTimer;
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, Refusal, TableError};
 
-pub(crate) fn delete(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Outcome, TableError> {
-    let mut queue = match Queue::find(state, room, name)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    if queue.header.items() > 0 {
-        return Ok(Outcome::Refused(Refusal::QueueNotEmpty));
-    }
-    let is_heir_counted = count_its_dead_letters(state, room, name)?;
-    let mut header = state.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
-    let was_counted = queue.header.standing == Standing::Counted;
-    let live_queues = (header.live_queues + u32::from(is_heir_counted)).checked_sub(was_counted.into());
-    header.live_queues = live_queues.ok_or_else(|| damaged("room header", "it counts fewer queues than there are"))?;
-    header.deleted_queues += 1;
-    header.last_item = header.last_item.max(queue.header.last_item);
-    state.set_room(room, Some(header));
-    state.set_queue_number(room, name.clone(), None);
+/// Deletes a queue that holds no item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteQueue {
+    pub room: RoomUid,
+    pub queue: QueueName,
+}
 
-    queue.header.standing = Standing::Deleted;
-    for timer in [QueueTimer::Leases, QueueTimer::Delayed, QueueTimer::Expiry] {
-        queue.forget_timer(state, timer);
+impl Apply for DeleteQueue {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    // The end of its own life, if nothing is remembered for longer.
-    queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACKED_MEMORY_MS));
-    state.emit(Effect::QueueDeleted { room, queue: name.clone() });
-    Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let DeleteQueue { room, queue: ref name } = self;
+        let mut queue = Queue::find(state, room, name)?;
+        if queue.header.items() > 0 {
+            return Err(Refusal::QueueNotEmpty.into());
+        }
+        let is_heir_counted = count_its_dead_letters(state, room, name)?;
+        let mut header = state.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
+        let was_counted = queue.header.standing == Standing::Counted;
+        let live_queues = (header.live_queues + u32::from(is_heir_counted)).checked_sub(was_counted.into());
+        header.live_queues =
+            live_queues.ok_or_else(|| damaged("room header", "it counts fewer queues than there are"))?;
+        header.deleted_queues += 1;
+        header.last_item = header.last_item.max(queue.header.last_item);
+        state.set_room(room, Some(header));
+        state.set_queue_number(room, name.clone(), None);
+
+        queue.header.standing = Standing::Deleted;
+        for timer in [QueueTimer::Leases, QueueTimer::Delayed, QueueTimer::Expiry] {
+            queue.forget_timer(state, timer);
+        }
+        // The end of its own life, if nothing is remembered for longer.
+        queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACKED_MEMORY_MS));
+        state.emit(Effect::QueueDeleted { room, queue: name.clone() });
+        Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
+    }
 }
 
 /// The queue that was made for its dead letters stays, for none now, and counts from now on: else a room could hold any

@@ -8,46 +8,56 @@ use super::ack::{Held, Judged, judge_all};
 use super::lost_lease::stored_lease_ms;
 use super::pack::PackLease;
 use super::{InFlight, Queue};
+use crate::Outcome;
 use crate::keys::QueueTimer;
 use crate::state::State;
-use crate::{Outcome, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
 
-pub(crate) fn extend(
-    state: &mut State<'_>,
-    room: RoomUid,
-    name: &QueueName,
-    deliveries: &[DeliveryId],
-    lease_ms: u64,
-) -> Result<Outcome, TableError> {
-    let mut queue = match Queue::find(state, room, name)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let Judged { results, current } = match judge_all(state, &queue, deliveries)? {
-        Ok(judged) => judged,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    if current.is_empty() {
-        let revision = state.revision(room)?;
-        return Ok(Outcome::Settled { results, revision });
+/// Extends leases to the given duration from now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExtendLeases {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub deliveries: Vec<DeliveryId>,
+    /// 0 for the queue's.
+    pub lease_ms: u64,
+}
+
+impl Apply for ExtendLeases {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    let lease_ms = if lease_ms == 0 { queue.header.settings.lease_ms } else { lease_ms };
-    let deadline = state.clock().plus_ms(lease_ms);
-    // A lease may also be made shorter.
-    queue.watch(state, QueueTimer::Leases, deadline.plus_ms(1));
-    let lease_ms = stored_lease_ms(state.level, lease_ms);
-    for (item, held) in current {
-        match held {
-            Held::Alone(in_flight) => {
-                let extended = InFlight { deadline, lease_ms, ..Arc::unwrap_or_clone(in_flight) };
-                state.set_in_flight(room, queue.number, item, Some(Arc::new(extended)));
-            }
-            Held::Packed(packed) => {
-                queue.change_packed(state, &packed, |lease| PackLease { deadline, lease_ms, ..lease })?;
+
+    fn payload_bytes(&self) -> usize {
+        self.deliveries.len() * 16
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let ExtendLeases { room, queue: ref name, ref deliveries, lease_ms } = self;
+        let mut queue = Queue::find(state, room, name)?;
+        let Judged { results, current } = judge_all(state, &queue, deliveries)?;
+        if current.is_empty() {
+            let revision = state.revision(room)?;
+            return Ok(Outcome::Settled { results, revision });
+        }
+        let lease_ms = if lease_ms == 0 { queue.header.settings.lease_ms } else { lease_ms };
+        let deadline = state.clock().plus_ms(lease_ms);
+        // A lease may also be made shorter.
+        queue.watch(state, QueueTimer::Leases, deadline.plus_ms(1));
+        let lease_ms = stored_lease_ms(state.level, lease_ms);
+        for (item, held) in current {
+            match held {
+                Held::Alone(in_flight) => {
+                    let extended = InFlight { deadline, lease_ms, ..Arc::unwrap_or_clone(in_flight) };
+                    state.set_in_flight(room, queue.number, item, Some(Arc::new(extended)));
+                }
+                Held::Packed(packed) => {
+                    queue.change_packed(state, &packed, |lease| PackLease { deadline, lease_ms, ..lease })?;
+                }
             }
         }
+        queue.store_unseen(state);
+        let revision = state.revision(room)?;
+        Ok(Outcome::Settled { results, revision })
     }
-    queue.store_unseen(state);
-    let revision = state.revision(room)?;
-    Ok(Outcome::Settled { results, revision })
 }

@@ -6,36 +6,40 @@ use super::ack::{Judged, judge_all};
 use super::story::MAX_FAILURES;
 use super::{DeadReason, Failure, FailureKind, InFlight, Past, Queue};
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
 /// Minimum delay of an item whose consumer was lost. The items behind it are delivered first, even if the queue has no
 /// backoff.
 const LOST_WAIT_MS: u64 = 1_000;
 
-/// What a consumer says of its deliveries.
-pub(crate) struct GiveBack {
+/// Returns deliveries that failed to their queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NackDeliveries {
     pub room: RoomUid,
     pub queue: QueueName,
     pub deliveries: Vec<DeliveryId>,
     /// How long the items wait; none for what the queue does with failures.
     pub delay_ms: Option<u64>,
-    /// They are no use to anybody.
+    /// The items are no use to anybody: dead letters at once.
     pub reject: bool,
-    /// Nobody tried them.
+    /// Nobody tried them: these deliveries do not count as attempts.
     pub release: bool,
     pub reason: String,
 }
 
-impl GiveBack {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
-        let mut queue = match Queue::find(state, self.room, &self.queue)? {
-            Ok(queue) => queue,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
-        let Judged { results, current } = match judge_all(state, &queue, &self.deliveries)? {
-            Ok(judged) => judged,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
+impl Apply for NackDeliveries {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.deliveries.len() * 16
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let mut queue = Queue::find(state, self.room, &self.queue)?;
+        let Judged { results, current } = judge_all(state, &queue, &self.deliveries)?;
         if current.is_empty() {
             let revision = state.revision(self.room)?;
             return Ok(Outcome::Settled { results, revision });

@@ -23,6 +23,7 @@ use super::{InFlight, Item, LossMark, Past, Queue, QueueState};
 use crate::codec::Record;
 use crate::keys::{Keys, QueueTimer};
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveredItem, Outcome, Receiver, TableError, TableReads};
 
 /// Bytes of items after which a lease takes no more; a single item always fits. With headers and failures the answer stays
@@ -34,8 +35,9 @@ const MAX_CALL_BYTES: usize = 2 << 20;
 /// Items whose life is over that one lease removes on its way; the rest is the timer's.
 const MAX_EXPIRED: usize = 256;
 
-/// What a receive asks for.
-pub(crate) struct Lease {
+/// Leases ready items to a consumer. Proposed by the host for the consumer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeaseItems {
     pub room: RoomUid,
     pub queue: QueueName,
     pub create: bool,
@@ -44,29 +46,34 @@ pub(crate) struct Lease {
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
+    /// A receive that is sent again: what `receiver` still holds leased is returned first, with the same attempts.
     pub again: bool,
+    /// At most once: what is delivered is gone.
     pub take: bool,
-    /// Most that the consumer may hold; 0 for no such bound. A stream has one.
+    /// Most deliveries that the consumer may hold with these; 0 for no such bound.
     pub window: u32,
 }
 
-impl Lease {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
-        let queue = match Queue::find_for(state, self.room, &self.queue, self.create)? {
-            Ok(queue) => queue,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
-        let deliveries = if self.may_hold_some() { self.held(state, &queue)? } else { Vec::new() };
-        if !deliveries.is_empty() {
-            return self.unchanged(state, deliveries);
-        }
-        match self.most(state, &queue)? {
-            0 if !queue.is_new => self.unchanged(state, Vec::new()),
-            0 => Ok(Outcome::Leased { deliveries: Vec::new(), revision: queue.store(state)? }),
-            most => self.take(state, queue, most),
-        }
+impl Apply for LeaseItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
 
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let queue = Queue::find_for(state, self.room, &self.queue, self.create)?;
+        let deliveries = if self.may_hold_some() { self.held(state, &queue)? } else { Vec::new() };
+        if !deliveries.is_empty() {
+            return Ok(self.unchanged(state, deliveries)?);
+        }
+        match self.most(state, &queue)? {
+            0 if !queue.is_new => Ok(self.unchanged(state, Vec::new())?),
+            0 => Ok(Outcome::Leased { deliveries: Vec::new(), revision: queue.store(state)? }),
+            most => Ok(self.take(state, queue, most)?),
+        }
+    }
+}
+
+impl LeaseItems {
     fn may_hold_some(&self) -> bool {
         match self.receiver {
             Receiver::Unnamed | Receiver::Consumer { .. } => false,

@@ -10,54 +10,62 @@ use super::place::{Left, Spot};
 use crate::advance::{Budget, MAX_TOUCHED_BYTES};
 use crate::keys::{Keys, QueueTimer};
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, TableReads};
 
-pub(crate) fn purge(
-    state: &mut State<'_>,
-    room: RoomUid,
-    name: &QueueName,
-    max_items: u32,
-) -> Result<Outcome, TableError> {
-    let mut queue = match Queue::find(state, room, name)? {
-        Ok(queue) => queue,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let (mut purged, mut budget) = (0, Budget::new(max_items as usize));
-    let mut by_time = BTreeMap::<_, BTreeSet<u64>>::new();
-    for number in behind_others(state, &queue, max_items as usize)? {
-        if budget.left() == 0 {
-            break;
-        }
-        let item = queue.item(state, number)?;
-        budget.spend_item(item.item.len());
-        if let Left::Waiting(_) = queue.leave(state, number, &item)? {
-            queue.remove(state, number, &item)?;
-            purged += 1;
-            by_time.entry(item.send_time).or_default().insert(number);
-        }
+/// Discards up to `max_items` waiting items.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PurgeItems {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub max_items: u32,
+}
+
+impl Apply for PurgeItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
     }
-    if purged == 0 {
-        let ready = queue.ready_items(state, budget.left(), MAX_TOUCHED_BYTES)?;
-        let sent = send_times(state, &queue, &ready)?;
-        let discarded = queue.discard(state, &ready, &mut budget)?;
-        purged = discarded as u64;
-        for (send_time, number) in sent.into_iter().take(discarded) {
-            by_time.entry(send_time).or_default().insert(number);
-        }
-    }
-    let left = queue.header.items() - queue.header.leased;
-    let revision = match purged {
-        0 => state.revision(room)?,
-        _ => {
-            // Level 1 keeps the message ids.
-            if state.level >= FeatureLevel(2) {
-                queue.forget_sent(state, &by_time)?;
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let PurgeItems { room, queue: ref name, max_items } = self;
+        let mut queue = Queue::find(state, room, name)?;
+        let (mut purged, mut budget) = (0, Budget::new(max_items as usize));
+        let mut by_time = BTreeMap::<_, BTreeSet<u64>>::new();
+        for number in behind_others(state, &queue, max_items as usize)? {
+            if budget.left() == 0 {
+                break;
             }
-            queue.header.totals.removed += purged;
-            queue.store(state)?
+            let item = queue.item(state, number)?;
+            budget.spend_item(item.item.len());
+            if let Left::Waiting(_) = queue.leave(state, number, &item)? {
+                queue.remove(state, number, &item)?;
+                purged += 1;
+                by_time.entry(item.send_time).or_default().insert(number);
+            }
         }
-    };
-    Ok(Outcome::ItemsPurged { purged, left, revision })
+        if purged == 0 {
+            let ready = queue.ready_items(state, budget.left(), MAX_TOUCHED_BYTES)?;
+            let sent = send_times(state, &queue, &ready)?;
+            let discarded = queue.discard(state, &ready, &mut budget)?;
+            purged = discarded as u64;
+            for (send_time, number) in sent.into_iter().take(discarded) {
+                by_time.entry(send_time).or_default().insert(number);
+            }
+        }
+        let left = queue.header.items() - queue.header.leased;
+        let revision = match purged {
+            0 => state.revision(room)?,
+            _ => {
+                // Level 1 keeps the message ids.
+                if state.level >= FeatureLevel(2) {
+                    queue.forget_sent(state, &by_time)?;
+                }
+                queue.header.totals.removed += purged;
+                queue.store(state)?
+            }
+        };
+        Ok(Outcome::ItemsPurged { purged, left, revision })
+    }
 }
 
 /// Returns the send time and number of each item that [`Queue::discard`] may reach. Returns nothing if the queue remembers

@@ -13,12 +13,15 @@ use super::{FailureKind, InFlight, LossMark, Queue};
 use crate::advance::Budget;
 use crate::command::StreamEvent;
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
 /// Maximum number of leases that one command ends.
 const MAX_ENDED_LEASES: usize = 128;
 
-pub(crate) struct RecordStreamEvent {
+/// Records an event of a consumer's stream. Proposed by the host, from feature level 2 on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordStreamEvent {
     pub room: RoomUid,
     pub queue: QueueName,
     pub consumer: String,
@@ -26,18 +29,19 @@ pub(crate) struct RecordStreamEvent {
     pub event: StreamEvent,
 }
 
-impl RecordStreamEvent {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
-        let queue = match Queue::find(state, self.room, &self.queue)? {
-            Ok(queue) => queue,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
+impl Apply for RecordStreamEvent {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let queue = Queue::find(state, self.room, &self.queue)?;
         let mut held = queue.leases_of(state, &self.consumer)?;
         held.retain(|(_, held)| held.belongs_to(&self.participant, &self.consumer));
         if held.is_empty() {
             return Ok(Outcome::Advanced { more: false });
         }
-        match self.event {
+        let outcome = match self.event {
             StreamEvent::Started => end_marked_leases(state, queue, held),
             StreamEvent::Resumed => mark_leases(state, queue, held, |_| LossMark::Unmarked),
             StreamEvent::Disconnected => {
@@ -46,7 +50,8 @@ impl RecordStreamEvent {
                 let mark = |item| if Some(item) == cause { LossMark::Lost } else { LossMark::SharedLoss };
                 mark_leases(state, queue, held, mark)
             }
-        }
+        };
+        Ok(outcome?)
     }
 }
 

@@ -9,31 +9,42 @@ use super::{Item, Overflow, Queue, QueueState};
 use crate::advance::Budget;
 use crate::command::{ItemOptions, NotBefore};
 use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
 /// Items that one command may put out of a queue to make room.
 pub(super) const MAX_DROPS: usize = 1_024;
 
-pub(crate) struct NewItems {
+/// Appends items to a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SendItems {
     pub room: RoomUid,
     pub queue: QueueName,
     pub create: bool,
     pub sender: ParticipantName,
+    /// Each encoded once at the edge (`NewItem` as the client sent it); never opened here.
     pub items: Vec<Bytes>,
+    /// What the leader read of those that ask for something, by their index.
     pub options: Vec<(u32, ItemOptions)>,
 }
 
-impl NewItems {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
+impl Apply for SendItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        // The options of an item are two short texts and a few numbers at most.
+        self.items.iter().map(Bytes::len).sum::<usize>() + self.options.len() * 64
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         state.act_as(&self.sender);
-        let mut queue = match Queue::find_for(state, self.room, &self.queue, self.create)? {
-            Ok(queue) => queue,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
+        let mut queue = Queue::find_for(state, self.room, &self.queue, self.create)?;
         if queue.header.settings.state == QueueState::Closed {
-            return Ok(Outcome::Refused(Refusal::QueueClosed));
+            return Err(Refusal::QueueClosed.into());
         }
-        let NewItems { room, sender, items, options, .. } = self;
+        let SendItems { room, sender, items, options, .. } = self;
         let mut options: BTreeMap<u32, ItemOptions> = options.into_iter().collect();
         let (duplicates, first_of_before) = recognise(state, &queue, &options)?;
         queue.header.totals.duplicates += duplicates.len() as u64;
@@ -49,7 +60,7 @@ impl NewItems {
             bytes += item.len() as u64;
         }
         if !queue.make_room(state, count, bytes, &mut Budget::new(MAX_DROPS))? {
-            return Ok(Outcome::Refused(Refusal::QueueFull));
+            return Err(Refusal::QueueFull.into());
         }
 
         let revision = state.next_revision(room)?;
@@ -59,6 +70,32 @@ impl NewItems {
         }
         queue.store_at(state, revision)?;
         Ok(Outcome::Sent { first_item, revision, duplicates })
+    }
+}
+
+/// Consecutive frames of a session, each a [`SendItems`] of one item without options. The command's origin is the first
+/// frame. Busy senders mostly do this, and one command is a fraction of the work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SendRun {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub create: bool,
+    pub sender: ParticipantName,
+    pub items: Vec<Bytes>,
+}
+
+impl Apply for SendRun {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.items.iter().map(Bytes::len).sum()
+    }
+
+    fn apply(self, _: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        // `crate::apply` runs its frames together if none can be refused, and else one by one.
+        Err(TableError("a run of sends is more than one transaction".to_owned()).into())
     }
 }
 

@@ -2,41 +2,56 @@
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
 
-use super::{Labels, RoomHeader, RoomLabels, RoomState};
+use super::{Labels, RoomHeader, RoomLabels, RoomState, label_bytes};
 use crate::codec::Record;
 use crate::state::State;
-use crate::{Outcome, Refusal, TableError, TableReads};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, Refusal, TableReads};
 
-pub(crate) fn create(
-    state: &mut State<'_>,
-    slot: Slot,
-    project: ProjectId,
-    name: RoomName,
-    metadata: Labels,
-    annotations: Labels,
-) -> Result<Outcome, TableError> {
-    let entry = state.keys.directory(slot, &project, &name);
-    if state.overlay.get(&entry)?.is_some() {
-        return Ok(Outcome::Refused(Refusal::RoomExists));
+/// Creates a room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateRoom {
+    pub slot: Slot,
+    pub project: ProjectId,
+    pub room: RoomName,
+    pub metadata: Labels,
+    pub annotations: Labels,
+}
+
+impl Apply for CreateRoom {
+    fn target(&self) -> Target<'_> {
+        Target::NewRoom(self.slot, &self.room)
     }
-    let room = RoomUid { slot, number: RoomNumber(state.next_room_number()) };
-    let (revision, now) = (Revision(1), state.clock());
-    let header = RoomHeader {
-        state: RoomState::Active,
-        revision,
-        etag: revision.0,
-        create_time: now,
-        update_time: now,
-        queues: 0,
-        live_queues: 0,
-        deleted_queues: 0,
-        last_item: 0,
-        documents: 0,
-        live_documents: 0,
-    };
-    let labels = RoomLabels { project, name, metadata, annotations };
-    state.overlay.put(entry, room.number.encode());
-    state.overlay.put(state.keys.room_labels(room), labels.encode());
-    state.set_room(room, Some(header));
-    Ok(Outcome::RoomCreated { room, revision })
+
+    fn payload_bytes(&self) -> usize {
+        label_bytes(&self.metadata) + label_bytes(&self.annotations)
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let CreateRoom { slot, project, room: name, metadata, annotations } = self;
+        let entry = state.keys.directory(slot, &project, &name);
+        if state.overlay.get(&entry)?.is_some() {
+            return Err(Refusal::RoomExists.into());
+        }
+        let room = RoomUid { slot, number: RoomNumber(state.next_room_number()) };
+        let (revision, now) = (Revision(1), state.clock());
+        let header = RoomHeader {
+            state: RoomState::Active,
+            revision,
+            etag: revision.0,
+            create_time: now,
+            update_time: now,
+            queues: 0,
+            live_queues: 0,
+            deleted_queues: 0,
+            last_item: 0,
+            documents: 0,
+            live_documents: 0,
+        };
+        let labels = RoomLabels { project, name, metadata, annotations };
+        state.overlay.put(entry, room.number.encode());
+        state.overlay.put(state.keys.room_labels(room), labels.encode());
+        state.set_room(room, Some(header));
+        Ok(Outcome::RoomCreated { room, revision })
+    }
 }

@@ -6,22 +6,37 @@ use super::{RoomLabels, RoomState};
 use crate::codec::{Record, damaged};
 use crate::keys::Due;
 use crate::state::{State, load};
-use crate::{Effect, Outcome, Refusal, TableError, Tables};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Effect, Outcome, Refusal, Tables};
 
-pub(crate) fn delete(state: &mut State<'_>, room: RoomUid, expected_etag: Option<u64>) -> Result<Outcome, TableError> {
-    let Some(mut header) = state.active_room(room)? else { return Ok(Outcome::Refused(Refusal::RoomNotFound)) };
-    if expected_etag.is_some_and(|etag| etag != header.etag) {
-        return Ok(Outcome::Refused(Refusal::EtagMismatch));
+/// Deletes a room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteRoom {
+    pub room: RoomUid,
+    pub expected_etag: Option<u64>,
+}
+
+impl Apply for DeleteRoom {
+    fn target(&self) -> Target<'_> {
+        Target::Room(self.room)
     }
-    let labels: RoomLabels = load(&state.overlay, &state.keys.room_labels(room))?
-        .ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
-    state.overlay.delete(state.keys.directory(room.slot, &labels.project, &labels.name));
-    state.schedule(state.clock(), &Due::Purge(room));
 
-    header.state = RoomState::Deleting;
-    header.revision = header.revision.next();
-    header.update_time = state.clock();
-    state.set_room(room, Some(header));
-    state.emit(Effect::RoomDeleted { room });
-    Ok(Outcome::RoomDeleted { revision: header.revision })
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let DeleteRoom { room, expected_etag } = self;
+        let mut header = state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
+        if expected_etag.is_some_and(|etag| etag != header.etag) {
+            return Err(Refusal::EtagMismatch.into());
+        }
+        let labels: RoomLabels = load(&state.overlay, &state.keys.room_labels(room))?
+            .ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
+        state.overlay.delete(state.keys.directory(room.slot, &labels.project, &labels.name));
+        state.schedule(state.clock(), &Due::Purge(room));
+
+        header.state = RoomState::Deleting;
+        header.revision = header.revision.next();
+        header.update_time = state.clock();
+        state.set_room(room, Some(header));
+        state.emit(Effect::RoomDeleted { room });
+        Ok(Outcome::RoomDeleted { revision: header.revision })
+    }
 }

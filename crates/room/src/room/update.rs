@@ -2,37 +2,53 @@
 
 use conclave_types::RoomUid;
 
-use super::{Labels, RoomLabels};
+use super::{Labels, RoomLabels, label_bytes};
 use crate::codec::{Record, damaged};
 use crate::message;
 use crate::state::{State, load};
-use crate::{MessageRetention, Outcome, Refusal, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{MessageRetention, Outcome, Refusal};
 
-pub(crate) fn update(
-    state: &mut State<'_>,
-    room: RoomUid,
-    metadata: Option<Labels>,
-    annotations: Option<Labels>,
-    retention: Option<MessageRetention>,
-    expected_etag: Option<u64>,
-) -> Result<Outcome, TableError> {
-    let Some(mut header) = state.active_room(room)? else { return Ok(Outcome::Refused(Refusal::RoomNotFound)) };
-    if expected_etag.is_some_and(|etag| etag != header.etag) {
-        return Ok(Outcome::Refused(Refusal::EtagMismatch));
-    }
-    let key = state.keys.room_labels(room);
-    let mut labels: RoomLabels =
-        load(&state.overlay, &key)?.ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
-    labels.metadata = metadata.unwrap_or(labels.metadata);
-    labels.annotations = annotations.unwrap_or(labels.annotations);
-    state.overlay.put(key, labels.encode());
-    if let Some(retention) = retention {
-        message::set_retention(state, room, retention)?;
+/// Replaces the given parts of a room; `None` leaves a part as it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpdateRoom {
+    pub room: RoomUid,
+    pub metadata: Option<Labels>,
+    pub annotations: Option<Labels>,
+    pub retention: Option<MessageRetention>,
+    /// The etag is the revision of the last update.
+    pub expected_etag: Option<u64>,
+}
+
+impl Apply for UpdateRoom {
+    fn target(&self) -> Target<'_> {
+        Target::Room(self.room)
     }
 
-    header.revision = header.revision.next();
-    header.etag = header.revision.0;
-    header.update_time = state.clock();
-    state.set_room(room, Some(header));
-    Ok(Outcome::RoomUpdated { revision: header.revision })
+    fn payload_bytes(&self) -> usize {
+        self.metadata.iter().chain(&self.annotations).map(label_bytes).sum()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let UpdateRoom { room, metadata, annotations, retention, expected_etag } = self;
+        let mut header = state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
+        if expected_etag.is_some_and(|etag| etag != header.etag) {
+            return Err(Refusal::EtagMismatch.into());
+        }
+        let key = state.keys.room_labels(room);
+        let mut labels: RoomLabels =
+            load(&state.overlay, &key)?.ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
+        labels.metadata = metadata.unwrap_or(labels.metadata);
+        labels.annotations = annotations.unwrap_or(labels.annotations);
+        state.overlay.put(key, labels.encode());
+        if let Some(retention) = retention {
+            message::set_retention(state, room, retention)?;
+        }
+
+        header.revision = header.revision.next();
+        header.etag = header.revision.0;
+        header.update_time = state.clock();
+        state.set_room(room, Some(header));
+        Ok(Outcome::RoomUpdated { revision: header.revision })
+    }
 }

@@ -14,39 +14,52 @@ use conclave_types::{AttachmentNumber, ParticipantName, RoomUid, SessionId, Time
 
 use super::SessionRecord;
 use crate::state::State;
-use crate::{Effect, Outcome, Refusal, TableError};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Effect, Outcome, Refusal};
 
 /// How much later than the attaching entry a token may claim to be issued.
 const ISSUED_SLACK_MS: u64 = 5_000;
 
-pub(crate) struct Attach {
+/// Attaches a client to a session that it resumes. A new session needs no command: its record is made by its first
+/// durable frame.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AttachSession {
     pub room: RoomUid,
     pub session: SessionId,
     pub owner: ParticipantName,
+    /// The attachment number of the presented token.
     pub presented: AttachmentNumber,
+    /// When the presented token was issued, on the applied clock.
     pub issued: Timestamp,
+    /// The client has unacknowledged durable frames: a session that expired cannot be renewed silently.
     pub unacknowledged: bool,
 }
 
-impl Attach {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
+impl Apply for AttachSession {
+    fn target(&self) -> Target<'_> {
+        Target::Room(self.room)
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         if state.active_room(self.room)?.is_none() {
-            return Ok(Outcome::Refused(Refusal::RoomNotFound));
+            return Err(Refusal::RoomNotFound.into());
         }
         let is_young = state.clock().since_ms(self.issued) + ISSUED_SLACK_MS < SESSION_EXPIRY_MS;
         match state.session(self.room, self.session)? {
-            Some(record) if record.owner != self.owner => Ok(Outcome::Refused(Refusal::SessionForeign)),
-            Some(record) if self.presented < record.used => Ok(Outcome::Refused(Refusal::Superseded)),
+            Some(record) if record.owner != self.owner => Err(Refusal::SessionForeign.into()),
+            Some(record) if self.presented < record.used => Err(Refusal::Superseded.into()),
             Some(record) => Ok(self.take_over(state, record)),
             None if is_young => {
                 let record = SessionRecord::begin(state, self.room, self.session, self.owner.clone(), self.presented);
                 Ok(self.take_over(state, record))
             }
-            None if self.unacknowledged => Ok(Outcome::Refused(Refusal::SessionExpired)),
+            None if self.unacknowledged => Err(Refusal::SessionExpired.into()),
             None => Ok(Outcome::SessionUnknown),
         }
     }
+}
 
+impl AttachSession {
     fn take_over(self, state: &mut State<'_>, mut record: SessionRecord) -> Outcome {
         let newest = record.attachment.max(self.presented);
         let attachment = AttachmentNumber(newest.0.saturating_add(1));

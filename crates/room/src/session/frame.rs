@@ -4,7 +4,6 @@
 //! itself is an outcome like any other, and the same frame sent again gets it again.
 
 use super::{SessionRecord, kept};
-use crate::apply::transact;
 use crate::state::State;
 use crate::{Operation, Outcome, Refusal, SessionFrame, TableError};
 
@@ -40,7 +39,7 @@ fn repeat(state: &mut State<'_>, frame: SessionFrame, mut record: SessionRecord)
 }
 
 fn first_time(state: &mut State<'_>, frame: SessionFrame, operation: Operation) -> Result<Outcome, TableError> {
-    let outcome = transact(state, operation)?;
+    let outcome = operation.transact(state)?;
 
     let (room, session) = (frame.room, frame.session);
     let mut record = match state.session(room, session)? {

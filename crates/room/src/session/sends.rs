@@ -9,6 +9,7 @@ use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
 
 use super::{OpenOutcomes, SessionRecord};
+use crate::operation::{SendItems, SendRun};
 use crate::queue::{Queue, QueueState};
 use crate::room::RoomHeader;
 use crate::state::{Actor, State};
@@ -37,10 +38,10 @@ impl PlainSend<'_> {
     fn of(command: &Command) -> Option<PlainSend<'_>> {
         let Command { origin: Origin::Session(frame), operation } = command else { return None };
         let (room, queue, sender, items) = match operation {
-            Operation::SendItems { room, queue, sender, items, options, .. } if options.is_empty() => {
+            Operation::SendItems(SendItems { room, queue, sender, items, options, .. }) if options.is_empty() => {
                 (room, queue, sender, items)
             }
-            Operation::SendRun { room, queue, sender, items, .. } => (room, queue, sender, items),
+            Operation::SendRun(SendRun { room, queue, sender, items, .. }) => (room, queue, sender, items),
             _ => return None,
         };
         let frames = command.outcomes();

@@ -10,6 +10,7 @@ use proptest::prelude::*;
 use super::audit::audit;
 use super::harness::*;
 use crate::local::{swap_base, sweep};
+use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
 /// Clients that write. One has the number of a template, so the room forgets it with its document.
@@ -193,8 +194,8 @@ fn name(document: u8) -> &'static str {
 
 fn push_operation(document: u8, create: bool, clocks: UpdateClocks, bytes: usize) -> Operation {
     match push_with(name(document), clocks, &"u".repeat(bytes)) {
-        Operation::PushUpdate { room, path, author, clocks, update, .. } => {
-            Operation::PushUpdate { room, path, create, author, clocks, update }
+        Operation::PushUpdate(PushUpdate { room, path, author, clocks, update, .. }) => {
+            Operation::PushUpdate(PushUpdate { room, path, create, author, clocks, update })
         }
         other => other,
     }

@@ -3,6 +3,7 @@ use conclave_types::{DocumentNumber, Revision, YjsClient};
 
 use super::audit::audit;
 use super::harness::*;
+use crate::operation::PushUpdate;
 use crate::{ChangeKind, Effect, Operation, Outcome, Refusal, read};
 
 fn number(document: &str, shard: &Shard) -> DocumentNumber {
@@ -15,7 +16,7 @@ fn updates(shard: &Shard, number: DocumentNumber) -> Vec<(u64, usize)> {
 }
 
 fn without_create(mut operation: Operation) -> Operation {
-    if let Operation::PushUpdate { create, .. } = &mut operation {
+    if let Operation::PushUpdate(PushUpdate { create, .. }) = &mut operation {
         *create = false;
     }
     operation

@@ -14,6 +14,7 @@ use super::audit::audit;
 use super::harness::*;
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
+use crate::operation::LeaseItems;
 use crate::queue::{AckedBlock, QueueHeader, block_of};
 use crate::read::{self, ItemPlace, ItemView};
 use crate::{
@@ -354,7 +355,7 @@ impl Both {
             call => Receiver::Session { session: SESSION, sequence: Sequence(call) },
         };
         let mut operation = on(name, lease_as(most, receiver, again, lease_ms));
-        if let Operation::LeaseItems { consumer, take, window, .. } = &mut operation {
+        if let Operation::LeaseItems(LeaseItems { consumer, take, window, .. }) = &mut operation {
             (*consumer, *take, *window) = (receive.consumer.clone(), receive.take, receive.window);
         }
         let done: BTreeSet<Bytes> = self.plain.fates.keys().cloned().collect();

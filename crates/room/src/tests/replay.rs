@@ -16,6 +16,7 @@ use crate::codec::Record;
 use crate::keys::{Keys, Tag};
 use crate::local::{swap_base, sweep};
 use crate::memory::MemoryTables;
+use crate::operation::{DeleteRoom, UpdateRoom};
 use crate::queue::QueueHeader;
 use crate::queue::pack::{Bodies, Pack};
 use crate::session::SessionRecord;
@@ -27,14 +28,14 @@ use crate::{
 fn command() -> impl Strategy<Value = Command> {
     let operation = prop_oneof![
         2 => (0..3u8).prop_map(|name| create_room(["room", "other", "third"][name as usize])),
-        1 => room().prop_map(|room| Operation::DeleteRoom { room, expected_etag: None }),
-        1 => (room(), prop::option::of(1..4u64)).prop_map(|(room, expected_etag)| Operation::UpdateRoom {
+        1 => room().prop_map(|room| Operation::DeleteRoom(DeleteRoom { room, expected_etag: None })),
+        1 => (room(), prop::option::of(1..4u64)).prop_map(|(room, expected_etag)| Operation::UpdateRoom(UpdateRoom {
             room,
             metadata: Some([("k".to_owned(), "v".to_owned())].into()),
             annotations: None,
             retention: None,
             expected_etag,
-        }),
+        })),
         6 => (room(), 1..4usize).prop_map(|(room, count)| in_room(send(&vec!["body"; count]), room)),
         4 => (room(), 1..4u32, 1..2_000u64, 1..3u64, any::<bool>()).prop_map(|(room, most, lease_ms, sequence, again)| {
             let receiver = Receiver::Session { session: SESSION, sequence: Sequence(sequence) };
@@ -50,7 +51,7 @@ fn command() -> impl Strategy<Value = Command> {
         4 => in_a_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
         1 => (room(), 0..5u64, prop::option::of(1..3_000u64)).prop_map(|(room, max_messages, max_age_ms)| {
             let retention = Some(MessageRetention { max_messages, max_age_ms, ..MessageRetention::default() });
-            Operation::UpdateRoom { room, metadata: None, annotations: None, retention, expected_etag: None }
+            Operation::UpdateRoom(UpdateRoom { room, metadata: None, annotations: None, retention, expected_etag: None })
         }),
     ];
     (operation, origin()).prop_map(|(operation, mut origin)| {
@@ -130,7 +131,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(configure(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })),
         2 => Just(configure(SettingsPatch { max_items: Some(1_000), max_bytes: Some(0), ..SettingsPatch::default() })),
         1 => bodies().prop_map(|send| in_room(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
-        1 => Just(Operation::DeleteRoom { room: ROOM, expected_etag: None }),
+        1 => Just(Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None })),
     ];
     let frame = (0..8u8, 0..12u8, 0..12u64, 0..6u64, any::<bool>(), operation);
     prop::collection::vec((frame, any::<bool>(), any::<bool>()), 1..60).prop_map(|frames| {

@@ -2,11 +2,16 @@ use conclave_types::{Revision, RoomNumber, RoomUid, Slot};
 
 use super::audit::audit;
 use super::harness::*;
+use crate::operation::{
+    AckDeliveries, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteQueue,
+    DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries, PostMessage, PurgeItems,
+    PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom,
+};
 use crate::{Effect, Operation, Outcome, Receiver, Refusal, RoomState, read};
 
 fn update(metadata: Option<&str>, expected_etag: Option<u64>) -> Operation {
     let metadata = metadata.map(|value| [("colour".to_owned(), value.to_owned())].into());
-    Operation::UpdateRoom { room: ROOM, metadata, annotations: None, retention: None, expected_etag }
+    Operation::UpdateRoom(UpdateRoom { room: ROOM, metadata, annotations: None, retention: None, expected_etag })
 }
 
 #[test]
@@ -45,7 +50,7 @@ fn an_update_replaces_what_it_names_and_moves_the_etag() {
 #[test]
 fn a_deleted_room_is_gone_at_once_and_its_name_is_free() {
     let mut shard = Shard::with_room();
-    let stale = Operation::DeleteRoom { room: ROOM, expected_etag: Some(9) };
+    let stale = Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: Some(9) });
     assert_eq!(shard.run(stale), Outcome::Refused(Refusal::EtagMismatch));
     let applied = shard.entry(vec![delete_room().into(), create_room("room").into(), send(&["x"]).into()]);
     let second = RoomUid { slot: SLOT, number: RoomNumber(2) };
@@ -91,7 +96,7 @@ fn nothing_of_a_deleted_room_is_left() {
     set_room(&mut done, room);
     shard.run(done);
     audit(&shard.tables);
-    shard.run(Operation::DeleteRoom { room, expected_etag: None });
+    shard.run(Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }));
     assert_eq!(shard.next_due(), Some(START));
     assert!(shard.advance() > 5, "a large room goes in steps");
     audit(&shard.tables);
@@ -140,7 +145,7 @@ fn large_purges_do_not_hold_up_the_leases_of_others() {
             set_room(&mut many, room);
             shard.run(many);
         }
-        shard.run(Operation::DeleteRoom { room, expected_etag: None });
+        shard.run(Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }));
     }
     shard.wait(30_001);
     for _ in 0..2 {
@@ -156,13 +161,13 @@ fn rooms_of_one_project_are_listed_in_pages() {
         [(3, "b", "r1"), (3, "b", "r0"), (3, "a", "r2"), (4, "c", "r3"), (9, "b", "r4"), (9, "a", "r5"), (2, "c", "r6")]
     {
         let (project, room) = (project.parse().unwrap(), name.parse().unwrap());
-        shard.run(Operation::CreateRoom {
+        shard.run(Operation::CreateRoom(CreateRoom {
             slot: Slot(slot),
             project,
             room,
             metadata: Default::default(),
             annotations: Default::default(),
-        });
+        }));
     }
     let list = |project: &str, after: Option<(u16, &str)>, limit| {
         let after = after.map(|(slot, name)| (Slot(slot), name.parse().unwrap()));
@@ -181,25 +186,25 @@ fn rooms_of_one_project_are_listed_in_pages() {
 
 pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
     match operation {
-        Operation::SendItems { room, .. }
-        | Operation::SendRun { room, .. }
-        | Operation::LeaseItems { room, .. }
-        | Operation::AckDeliveries { room, .. }
-        | Operation::NackDeliveries { room, .. }
-        | Operation::ExtendLeases { room, .. }
-        | Operation::RecordStreamEvent { room, .. }
-        | Operation::ConfigureQueue { room, .. }
-        | Operation::DeleteQueue { room, .. }
-        | Operation::CancelItems { room, .. }
-        | Operation::MoveItems { room, .. }
-        | Operation::PurgeItems { room, .. }
-        | Operation::CreateDocument { room, .. }
-        | Operation::PushUpdate { room, .. }
-        | Operation::RenameDocument { room, .. }
-        | Operation::DeleteDocument { room, .. }
-        | Operation::CreateVersion { room, .. }
-        | Operation::DeleteVersion { room, .. }
-        | Operation::PostMessage { room, .. } => *room = uid,
+        Operation::SendItems(SendItems { room, .. })
+        | Operation::SendRun(SendRun { room, .. })
+        | Operation::LeaseItems(LeaseItems { room, .. })
+        | Operation::AckDeliveries(AckDeliveries { room, .. })
+        | Operation::NackDeliveries(NackDeliveries { room, .. })
+        | Operation::ExtendLeases(ExtendLeases { room, .. })
+        | Operation::RecordStreamEvent(RecordStreamEvent { room, .. })
+        | Operation::ConfigureQueue(ConfigureQueue { room, .. })
+        | Operation::DeleteQueue(DeleteQueue { room, .. })
+        | Operation::CancelItems(CancelItems { room, .. })
+        | Operation::MoveItems(MoveItems { room, .. })
+        | Operation::PurgeItems(PurgeItems { room, .. })
+        | Operation::CreateDocument(CreateDocument { room, .. })
+        | Operation::PushUpdate(PushUpdate { room, .. })
+        | Operation::RenameDocument(RenameDocument { room, .. })
+        | Operation::DeleteDocument(DeleteDocument { room, .. })
+        | Operation::CreateVersion(CreateVersion { room, .. })
+        | Operation::DeleteVersion(DeleteVersion { room, .. })
+        | Operation::PostMessage(PostMessage { room, .. }) => *room = uid,
         _ => panic!("not an operation on what a room holds"),
     }
 }

@@ -2,6 +2,7 @@ use conclave_types::{AttachmentNumber, Revision, RoomNumber, RoomUid, SessionId}
 
 use super::audit::audit;
 use super::harness::*;
+use crate::operation::AttachSession;
 use crate::{Effect, Operation, Origin, Outcome, Refusal};
 
 const SUPERSEDED: Outcome = Outcome::Refused(Refusal::Superseded);
@@ -115,7 +116,7 @@ fn a_session_belongs_to_one_participant_and_one_room() {
     assert_eq!(shard.run(frame(2, 0, elsewhere)), FOREIGN);
 
     let mut other = attach(1, START, false);
-    let Operation::AttachSession { owner, .. } = &mut other else { unreachable!() };
+    let Operation::AttachSession(AttachSession { owner, .. }) = &mut other else { unreachable!() };
     *owner = "bob".parse().unwrap();
     assert_eq!(shard.run(other), FOREIGN);
 }

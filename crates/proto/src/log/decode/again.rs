@@ -1,6 +1,7 @@
 //! Commands that repeat what one before them in the entry says.
 
 use bytes::Bytes;
+use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 use conclave_types::{Sequence, UpdateClocks};
 
@@ -22,8 +23,8 @@ impl Before {
             self.frame = Some(index);
         }
         match command.operation {
-            Operation::SendItems { .. } => self.send = Some(index),
-            Operation::PushUpdate { .. } => self.push = Some(index),
+            Operation::SendItems(_) => self.send = Some(index),
+            Operation::PushUpdate(_) => self.push = Some(index),
             _ => {}
         }
     }
@@ -66,18 +67,19 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("SendAgainOperation", number)),
             }
         }
-        let Operation::SendItems { room, queue, create, sender, .. } = &self.earlier(self.before.send)?.operation
+        let Operation::SendItems(SendItems { room, queue, create, sender, .. }) =
+            &self.earlier(self.before.send)?.operation
         else {
             return Err(NOTHING_BEFORE.into());
         };
-        Ok(Operation::SendItems {
+        Ok(Operation::SendItems(SendItems {
             room: *room,
             queue: queue.clone(),
             create: *create,
             sender: sender.clone(),
             items,
             options: Vec::new(),
-        })
+        }))
     }
 
     pub(super) fn push_again(&self, body: &[u8]) -> Decoded<Operation> {
@@ -91,17 +93,18 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("PushAgainOperation", number)),
             }
         }
-        let Operation::PushUpdate { room, path, create, author, .. } = &self.earlier(self.before.push)?.operation
+        let Operation::PushUpdate(PushUpdate { room, path, create, author, .. }) =
+            &self.earlier(self.before.push)?.operation
         else {
             return Err(NOTHING_BEFORE.into());
         };
-        Ok(Operation::PushUpdate {
+        Ok(Operation::PushUpdate(PushUpdate {
             room: *room,
             path: path.clone(),
             create: *create,
             author: author.clone(),
             clocks,
             update,
-        })
+        }))
     }
 }

@@ -2,6 +2,9 @@
 
 use bytes::Bytes;
 use conclave_room::Operation;
+use conclave_room::operation::{
+    CreateDocument, CreateVersion, DeleteDocument, DeleteVersion, PostMessage, PushUpdate, RenameDocument,
+};
 use conclave_types::{AddedClocks, RequiredClock, Revision, UpdateClocks, YjsClient};
 
 use super::{Decoded, Decoder, RoomFields, unknown};
@@ -18,7 +21,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("CreateDocumentOperation", number)),
             }
         }
-        Ok(Operation::CreateDocument { room: room.uid()?, path: self.document(path)? })
+        Ok(Operation::CreateDocument(CreateDocument { room: room.uid()?, path: self.document(path)? }))
     }
 
     pub(super) fn push_update(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -38,14 +41,14 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("PushUpdateOperation", number)),
             }
         }
-        Ok(Operation::PushUpdate {
+        Ok(Operation::PushUpdate(PushUpdate {
             room: room.uid()?,
             path: self.document(path)?,
             create,
             author: self.participant(author)?,
             clocks,
             update,
-        })
+        }))
     }
 
     pub(super) fn rename_document(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -59,7 +62,11 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("RenameDocumentOperation", number)),
             }
         }
-        Ok(Operation::RenameDocument { room: room.uid()?, from: self.document(from)?, to: self.document(to)? })
+        Ok(Operation::RenameDocument(RenameDocument {
+            room: room.uid()?,
+            from: self.document(from)?,
+            to: self.document(to)?,
+        }))
     }
 
     pub(super) fn delete_document(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -72,7 +79,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("DeleteDocumentOperation", number)),
             }
         }
-        Ok(Operation::DeleteDocument { room: room.uid()?, path: self.document(path)? })
+        Ok(Operation::DeleteDocument(DeleteDocument { room: room.uid()?, path: self.document(path)? }))
     }
 
     pub(super) fn create_version(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -90,7 +97,7 @@ impl Decoder<'_> {
             }
         }
         let (room, path) = (room.uid()?, self.document(path)?);
-        Ok(Operation::CreateVersion { room, path, label: label.to_owned(), automatic, bytes })
+        Ok(Operation::CreateVersion(CreateVersion { room, path, label: label.to_owned(), automatic, bytes }))
     }
 
     pub(super) fn delete_version(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -104,7 +111,11 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("DeleteVersionOperation", number)),
             }
         }
-        Ok(Operation::DeleteVersion { room: room.uid()?, path: self.document(path)?, version: Revision(version) })
+        Ok(Operation::DeleteVersion(DeleteVersion {
+            room: room.uid()?,
+            path: self.document(path)?,
+            version: Revision(version),
+        }))
     }
 
     pub(super) fn post_message(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -118,7 +129,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("PostMessageOperation", number)),
             }
         }
-        Ok(Operation::PostMessage { room: room.uid()?, sender: self.participant(sender)?, message })
+        Ok(Operation::PostMessage(PostMessage { room: room.uid()?, sender: self.participant(sender)?, message }))
     }
 }
 

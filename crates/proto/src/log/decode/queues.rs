@@ -1,5 +1,8 @@
 //! What queues do beside sending, leasing and acknowledging.
 
+use conclave_room::operation::{
+    CancelItems, ConfigureQueue, DeleteQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, RecordStreamEvent,
+};
 use conclave_room::{
     Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, Receiver, SettingsPatch, StreamEvent,
 };
@@ -58,7 +61,7 @@ impl Decoder<'_> {
             }
         }
         let (room, queue, reason) = (room.uid()?, self.queue(queue)?, reason.to_owned());
-        Ok(Operation::NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason })
+        Ok(Operation::NackDeliveries(NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason }))
     }
 
     pub(super) fn extend_leases(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -74,7 +77,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("ExtendLeasesOperation", number)),
             }
         }
-        Ok(Operation::ExtendLeases { room: room.uid()?, queue: self.queue(queue)?, deliveries, lease_ms })
+        Ok(Operation::ExtendLeases(ExtendLeases { room: room.uid()?, queue: self.queue(queue)?, deliveries, lease_ms }))
     }
 
     pub(super) fn record_stream_event(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -98,7 +101,13 @@ impl Decoder<'_> {
             _ => return Err(Malformed("unknown stream event").into()),
         };
         let (room, queue, consumer) = (room.uid()?, self.queue(queue)?, consumer.to_owned());
-        Ok(Operation::RecordStreamEvent { room, queue, consumer, participant: self.participant(participant)?, event })
+        Ok(Operation::RecordStreamEvent(RecordStreamEvent {
+            room,
+            queue,
+            consumer,
+            participant: self.participant(participant)?,
+            event,
+        }))
     }
 
     pub(super) fn configure_queue(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -131,7 +140,7 @@ impl Decoder<'_> {
             }
         }
         let how = if create { Configure::Create } else { Configure::Update };
-        Ok(Operation::ConfigureQueue { room: room.uid()?, queue: self.queue(queue)?, how, settings })
+        Ok(Operation::ConfigureQueue(ConfigureQueue { room: room.uid()?, queue: self.queue(queue)?, how, settings }))
     }
 
     pub(super) fn delete_queue(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -144,7 +153,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("DeleteQueueOperation", number)),
             }
         }
-        Ok(Operation::DeleteQueue { room: room.uid()?, queue: self.queue(queue)? })
+        Ok(Operation::DeleteQueue(DeleteQueue { room: room.uid()?, queue: self.queue(queue)? }))
     }
 
     pub(super) fn cancel_items(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -158,7 +167,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("CancelItemsOperation", number)),
             }
         }
-        Ok(Operation::CancelItems { room: room.uid()?, queue: self.queue(queue)?, items })
+        Ok(Operation::CancelItems(CancelItems { room: room.uid()?, queue: self.queue(queue)?, items }))
     }
 
     pub(super) fn move_items(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -174,7 +183,7 @@ impl Decoder<'_> {
             }
         }
         let to = if to.is_empty() { None } else { Some(to.parse()?) };
-        Ok(Operation::MoveItems { room: room.uid()?, queue: self.queue(queue)?, to, max_items })
+        Ok(Operation::MoveItems(MoveItems { room: room.uid()?, queue: self.queue(queue)?, to, max_items }))
     }
 
     pub(super) fn purge_items(&mut self, body: &[u8]) -> Decoded<Operation> {
@@ -188,7 +197,7 @@ impl Decoder<'_> {
                 (number, _) => return Err(unknown("PurgeItemsOperation", number)),
             }
         }
-        Ok(Operation::PurgeItems { room: room.uid()?, queue: self.queue(queue)?, max_items })
+        Ok(Operation::PurgeItems(PurgeItems { room: room.uid()?, queue: self.queue(queue)?, max_items }))
     }
 }
 

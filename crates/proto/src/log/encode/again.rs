@@ -1,5 +1,6 @@
 //! What a command has in common with those before it in its entry, so that it is not written again.
 
+use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 
 use super::{added_bytes, bytes, clocks, element, nested, required_bytes, uint};
@@ -18,8 +19,8 @@ impl<'a> Before<'a> {
             self.frame = Some(frame);
         }
         match &command.operation {
-            operation @ Operation::SendItems { .. } => self.send = Some(operation),
-            operation @ Operation::PushUpdate { .. } => self.push = Some(operation),
+            operation @ Operation::SendItems(_) => self.send = Some(operation),
+            operation @ Operation::PushUpdate(_) => self.push = Some(operation),
             _ => {}
         }
     }
@@ -46,8 +47,8 @@ impl<'a> Before<'a> {
     pub(super) fn operation_again(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (
-                Operation::SendItems { room, queue, create, sender, items, options },
-                Some(Operation::SendItems { room: in_room, queue: to, create: made, sender: by, .. }),
+                Operation::SendItems(SendItems { room, queue, create, sender, items, options }),
+                Some(Operation::SendItems(SendItems { room: in_room, queue: to, create: made, sender: by, .. })),
                 _,
             ) if options.is_empty() && (room, queue, create, sender) == (in_room, to, made, by) => {
                 let expected = items.iter().map(|item| item.len() + 3).sum();
@@ -55,9 +56,9 @@ impl<'a> Before<'a> {
                 true
             }
             (
-                Operation::PushUpdate { room, path, create, author, clocks: known, update },
+                Operation::PushUpdate(PushUpdate { room, path, create, author, clocks: known, update }),
                 _,
-                Some(Operation::PushUpdate { room: in_room, path: to, create: made, author: by, .. }),
+                Some(Operation::PushUpdate(PushUpdate { room: in_room, path: to, create: made, author: by, .. })),
             ) if (room, path, create, author) == (in_room, to, made, by) => {
                 nested(out, 30, added_bytes(known) + required_bytes(known) + update.len() + 8, |out| {
                     clocks(out, 1, known);

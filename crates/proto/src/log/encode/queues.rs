@@ -1,5 +1,8 @@
 //! What queues do beside sending, leasing and acknowledging.
 
+use conclave_room::operation::{
+    CancelItems, ConfigureQueue, DeleteQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, RecordStreamEvent,
+};
 use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch, StreamEvent};
 
 use prost::encoding::encode_varint;
@@ -23,7 +26,15 @@ pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions)
 
 pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usize) {
     match operation {
-        Operation::NackDeliveries { room: uid, queue, deliveries, delay_ms, reject, release, reason } => {
+        Operation::NackDeliveries(NackDeliveries {
+            room: uid,
+            queue,
+            deliveries,
+            delay_ms,
+            reject,
+            release,
+            reason,
+        }) => {
             nested(out, 23, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, queue.as_bytes());
@@ -34,13 +45,15 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 flag(out, 8, *release);
             });
         }
-        Operation::ExtendLeases { room: uid, queue, deliveries, lease_ms } => nested(out, 24, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-            deliveries.iter().for_each(|delivery| acked(out, *delivery));
-            uint(out, 5, *lease_ms);
-        }),
-        Operation::RecordStreamEvent { room: uid, queue, consumer, participant, event } => {
+        Operation::ExtendLeases(ExtendLeases { room: uid, queue, deliveries, lease_ms }) => {
+            nested(out, 24, expected, |out| {
+                room(out, *uid);
+                bytes(out, 3, queue.as_bytes());
+                deliveries.iter().for_each(|delivery| acked(out, *delivery));
+                uint(out, 5, *lease_ms);
+            })
+        }
+        Operation::RecordStreamEvent(RecordStreamEvent { room: uid, queue, consumer, participant, event }) => {
             nested(out, 35, expected, |out| {
                 room(out, *uid);
                 bytes(out, 3, queue.as_bytes());
@@ -54,30 +67,32 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 uint(out, 6, number);
             })
         }
-        Operation::ConfigureQueue { room: uid, queue, how, settings } => nested(out, 25, expected, |out| {
+        Operation::ConfigureQueue(ConfigureQueue { room: uid, queue, how, settings }) => {
+            nested(out, 25, expected, |out| {
+                room(out, *uid);
+                bytes(out, 3, queue.as_bytes());
+                flag(out, 4, *how == Configure::Create);
+                patch(out, settings);
+            })
+        }
+        Operation::DeleteQueue(DeleteQueue { room: uid, queue }) => nested(out, 33, expected, |out| {
             room(out, *uid);
             bytes(out, 3, queue.as_bytes());
-            flag(out, 4, *how == Configure::Create);
-            patch(out, settings);
         }),
-        Operation::DeleteQueue { room: uid, queue } => nested(out, 33, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-        }),
-        Operation::CancelItems { room: uid, queue, items } => nested(out, 26, expected, |out| {
+        Operation::CancelItems(CancelItems { room: uid, queue, items }) => nested(out, 26, expected, |out| {
             room(out, *uid);
             bytes(out, 3, queue.as_bytes());
             if !items.is_empty() {
                 nested(out, 4, items.len() * 3, |out| items.iter().for_each(|item| encode_varint(*item, out)));
             }
         }),
-        Operation::MoveItems { room: uid, queue, to, max_items } => nested(out, 27, expected, |out| {
+        Operation::MoveItems(MoveItems { room: uid, queue, to, max_items }) => nested(out, 27, expected, |out| {
             room(out, *uid);
             bytes(out, 3, queue.as_bytes());
             to.iter().for_each(|to| bytes(out, 4, to.as_bytes()));
             uint(out, 5, u64::from(*max_items));
         }),
-        Operation::PurgeItems { room: uid, queue, max_items } => nested(out, 28, expected, |out| {
+        Operation::PurgeItems(PurgeItems { room: uid, queue, max_items }) => nested(out, 28, expected, |out| {
             room(out, *uid);
             bytes(out, 3, queue.as_bytes());
             uint(out, 4, u64::from(*max_items));

@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use conclave_room::operation::{
+    AckDeliveries, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
+    DeleteDocument, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries,
+    PostMessage, PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom,
+};
 use conclave_room::{
     Advance, Command, Configure, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState,
     Receiver, SessionFrame, SettingsPatch, StreamEvent,
@@ -84,27 +89,28 @@ fn receiver() -> impl Strategy<Value = Receiver> {
 fn room_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (0..SLOTS, project(), room(), labels(), labels()).prop_map(|(slot, project, room, metadata, annotations)| {
-            Operation::CreateRoom { slot: Slot(slot), project, room, metadata, annotations }
+            Operation::CreateRoom(CreateRoom { slot: Slot(slot), project, room, metadata, annotations })
         }),
         (uid(), option::of(labels()), option::of(labels()), option::of(retention()), any::<Option<u64>>()).prop_map(
-            |(room, metadata, annotations, retention, expected_etag)| Operation::UpdateRoom {
+            |(room, metadata, annotations, retention, expected_etag)| Operation::UpdateRoom(UpdateRoom {
                 room,
                 metadata,
                 annotations,
                 retention,
                 expected_etag
-            }
+            })
         ),
-        (uid(), any::<Option<u64>>()).prop_map(|(room, expected_etag)| Operation::DeleteRoom { room, expected_etag }),
+        (uid(), any::<Option<u64>>())
+            .prop_map(|(room, expected_etag)| Operation::DeleteRoom(DeleteRoom { room, expected_etag })),
         (uid(), session(), participant(), any::<[u64; 2]>(), any::<bool>()).prop_map(
-            |(room, session, owner, numbers, unacknowledged)| Operation::AttachSession {
+            |(room, session, owner, numbers, unacknowledged)| Operation::AttachSession(AttachSession {
                 room,
                 session,
                 owner,
                 presented: AttachmentNumber(numbers[0]),
                 issued: Timestamp(numbers[1]),
                 unacknowledged
-            }
+            })
         ),
     ]
 }
@@ -113,19 +119,20 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
     let delivery = any::<(u64, u32)>().prop_map(|(item, attempt)| DeliveryId { item, attempt });
     prop_oneof![
         (uid(), queue(), any::<bool>(), participant(), vec(payload(), 0..4), vec((any::<u32>(), item_options()), 0..3))
-            .prop_map(|(room, queue, create, sender, items, options)| Operation::SendItems {
+            .prop_map(|(room, queue, create, sender, items, options)| Operation::SendItems(SendItems {
                 room,
                 queue,
                 create,
                 sender,
                 items,
                 options
-            }),
-        (uid(), queue(), any::<bool>(), participant(), vec(payload(), 0..4))
-            .prop_map(|(room, queue, create, sender, items)| Operation::SendRun { room, queue, create, sender, items }),
+            })),
+        (uid(), queue(), any::<bool>(), participant(), vec(payload(), 0..4)).prop_map(
+            |(room, queue, create, sender, items)| Operation::SendRun(SendRun { room, queue, create, sender, items })
+        ),
         (uid(), queue(), any::<(bool, bool, bool, u32, u32, u64)>(), "[a-z]{0,9}", receiver()).prop_map(
             |(room, queue, (create, again, take, max_items, window, lease_ms), consumer, receiver)| {
-                Operation::LeaseItems {
+                Operation::LeaseItems(LeaseItems {
                     room,
                     queue,
                     create,
@@ -136,14 +143,11 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
                     again,
                     take,
                     window,
-                }
+                })
             }
         ),
-        (uid(), queue(), vec(delivery, 0..130)).prop_map(|(room, queue, deliveries)| Operation::AckDeliveries {
-            room,
-            queue,
-            deliveries
-        }),
+        (uid(), queue(), vec(delivery, 0..130))
+            .prop_map(|(room, queue, deliveries)| Operation::AckDeliveries(AckDeliveries { room, queue, deliveries })),
         any::<u32>().prop_map(|limit| Operation::Advance(Advance { limit })),
     ]
 }
@@ -196,41 +200,32 @@ fn queue_upkeep() -> impl Strategy<Value = Operation> {
     let event = prop::sample::select(vec![StreamEvent::Started, StreamEvent::Resumed, StreamEvent::Disconnected]);
     prop_oneof![
         (uid(), queue(), deliveries(), any::<Option<u64>>(), any::<(bool, bool)>(), "[a-zä]{0,9}").prop_map(
-            |(room, queue, deliveries, delay_ms, (reject, release), reason)| Operation::NackDeliveries {
-                room,
-                queue,
-                deliveries,
-                delay_ms,
-                reject,
-                release,
-                reason
-            }
+            |(room, queue, deliveries, delay_ms, (reject, release), reason)| Operation::NackDeliveries(
+                NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason }
+            )
         ),
         (uid(), queue(), deliveries(), any::<u64>()).prop_map(|(room, queue, deliveries, lease_ms)| {
-            Operation::ExtendLeases { room, queue, deliveries, lease_ms }
+            Operation::ExtendLeases(ExtendLeases { room, queue, deliveries, lease_ms })
         }),
         (uid(), queue(), "[a-zä]{0,9}", participant(), event).prop_map(
             |(room, queue, consumer, participant, event)| {
-                Operation::RecordStreamEvent { room, queue, consumer, participant, event }
+                Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer, participant, event })
             }
         ),
         (uid(), queue(), any::<bool>(), settings()).prop_map(|(room, queue, create, settings)| {
             let how = if create { Configure::Create } else { Configure::Update };
-            Operation::ConfigureQueue { room, queue, how, settings }
+            Operation::ConfigureQueue(ConfigureQueue { room, queue, how, settings })
         }),
-        (uid(), queue()).prop_map(|(room, queue)| Operation::DeleteQueue { room, queue }),
-        (uid(), queue(), vec(any::<u64>(), 0..9)).prop_map(|(room, queue, items)| Operation::CancelItems {
-            room,
-            queue,
-            items
-        }),
+        (uid(), queue()).prop_map(|(room, queue)| Operation::DeleteQueue(DeleteQueue { room, queue })),
+        (uid(), queue(), vec(any::<u64>(), 0..9))
+            .prop_map(|(room, queue, items)| Operation::CancelItems(CancelItems { room, queue, items })),
         (uid(), queue(), option::of(queue()), any::<u32>())
-            .prop_map(|(room, queue, to, max_items)| Operation::MoveItems { room, queue, to, max_items }),
-        (uid(), queue(), any::<u32>()).prop_map(|(room, queue, max_items)| Operation::PurgeItems {
+            .prop_map(|(room, queue, to, max_items)| Operation::MoveItems(MoveItems { room, queue, to, max_items })),
+        (uid(), queue(), any::<u32>()).prop_map(|(room, queue, max_items)| Operation::PurgeItems(PurgeItems {
             room,
             queue,
             max_items
-        }),
+        })),
     ]
 }
 
@@ -263,32 +258,36 @@ fn clocks() -> impl Strategy<Value = UpdateClocks> {
 
 fn document_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
-        (uid(), document()).prop_map(|(room, path)| Operation::CreateDocument { room, path }),
+        (uid(), document()).prop_map(|(room, path)| Operation::CreateDocument(CreateDocument { room, path })),
         (uid(), document(), any::<bool>(), participant(), clocks(), payload()).prop_map(
-            |(room, path, create, author, clocks, update)| Operation::PushUpdate {
+            |(room, path, create, author, clocks, update)| Operation::PushUpdate(PushUpdate {
                 room,
                 path,
                 create,
                 author,
                 clocks,
                 update
-            }
+            })
         ),
-        (uid(), document(), document()).prop_map(|(room, from, to)| Operation::RenameDocument { room, from, to }),
-        (uid(), document()).prop_map(|(room, path)| Operation::DeleteDocument { room, path }),
+        (uid(), document(), document()).prop_map(|(room, from, to)| Operation::RenameDocument(RenameDocument {
+            room,
+            from,
+            to
+        })),
+        (uid(), document()).prop_map(|(room, path)| Operation::DeleteDocument(DeleteDocument { room, path })),
         (uid(), document(), ".{0,9}", any::<bool>(), any::<u64>()).prop_map(|(room, path, label, automatic, bytes)| {
-            Operation::CreateVersion { room, path, label, automatic, bytes }
+            Operation::CreateVersion(CreateVersion { room, path, label, automatic, bytes })
         }),
-        (uid(), document(), any::<u64>()).prop_map(|(room, path, version)| Operation::DeleteVersion {
+        (uid(), document(), any::<u64>()).prop_map(|(room, path, version)| Operation::DeleteVersion(DeleteVersion {
             room,
             path,
             version: Revision(version)
-        }),
-        (uid(), participant(), payload()).prop_map(|(room, sender, message)| Operation::PostMessage {
+        })),
+        (uid(), participant(), payload()).prop_map(|(room, sender, message)| Operation::PostMessage(PostMessage {
             room,
             sender,
             message
-        }),
+        })),
     ]
 }
 
@@ -329,7 +328,7 @@ fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
         }
     }
     match operation {
-        Operation::SendItems { room, queue, create, sender, options, .. } => match which {
+        Operation::SendItems(SendItems { room, queue, create, sender, options, .. }) => match which {
             4 => room.number.0 ^= 1,
             5 => *queue = "another".parse().expect("a valid name"),
             6 => *create = !*create,
@@ -337,7 +336,7 @@ fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
             8 => options.push((0, ItemOptions { priority: 3, ..ItemOptions::default() })),
             _ => {}
         },
-        Operation::PushUpdate { room, path, create, author, .. } => match which {
+        Operation::PushUpdate(PushUpdate { room, path, create, author, .. }) => match which {
             4 => room.number.0 ^= 1,
             5 => *path = "another".parse().expect("a valid path"),
             6 => *create = !*create,

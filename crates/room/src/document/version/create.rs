@@ -10,22 +10,32 @@ use super::{VersionRecord, thin, versions};
 use crate::codec::Record;
 use crate::document::Document;
 use crate::state::State;
-use crate::{Outcome, Refusal, TableError, Tables};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, Refusal, Tables};
 
-pub(crate) struct NewVersion {
+/// Saves the present content of a document as a version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateVersion {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub label: String,
+    /// The host makes it by itself: left out when nothing was pushed since the newest, and gone when it is old.
     pub automatic: bool,
+    /// Of the document, as the leader holds it.
     pub bytes: u64,
 }
 
-impl NewVersion {
-    pub fn apply(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
-        let Document { room, number, header, .. } = match Document::find(state, self.room, &self.path)? {
-            Ok(document) => document,
-            Err(refusal) => return Ok(Outcome::Refused(refusal)),
-        };
+impl Apply for CreateVersion {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.path.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.path.as_bytes().len() + self.label.len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let Document { room, number, header, .. } = Document::find(state, self.room, &self.path)?;
         let mut known = versions(&state.overlay, &state.keys, room, number)?;
         match known.last() {
             Some((revision, last)) if self.automatic && last.updates == header.updates => {
@@ -50,7 +60,7 @@ impl NewVersion {
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
         // What is left over the limits was made by people: they say what goes.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
-            return Ok(Outcome::Refused(Refusal::VersionLimit));
+            return Err(Refusal::VersionLimit.into());
         }
         for revision in gone {
             state.overlay.delete(state.keys.document_version(room, number, revision));

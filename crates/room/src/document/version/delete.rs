@@ -4,23 +4,35 @@ use conclave_types::{DocumentPath, Revision, RoomUid};
 
 use crate::document::Document;
 use crate::state::State;
-use crate::{Effect, Outcome, Refusal, TableError, TableReads, Tables};
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Effect, Outcome, Refusal, TableReads, Tables};
 
-pub(crate) fn delete(
-    state: &mut State<'_>,
-    room: RoomUid,
-    path: &DocumentPath,
-    version: Revision,
-) -> Result<Outcome, TableError> {
-    let number = match Document::find(state, room, path)? {
-        Ok(document) => document.number,
-        Err(refusal) => return Ok(Outcome::Refused(refusal)),
-    };
-    let key = state.keys.document_version(room, number, version);
-    if state.overlay.get(&key)?.is_none() {
-        return Ok(Outcome::Refused(Refusal::VersionNotFound));
+/// Deletes a version of a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteVersion {
+    pub room: RoomUid,
+    pub path: DocumentPath,
+    pub version: Revision,
+}
+
+impl Apply for DeleteVersion {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.path.as_bytes())
     }
-    state.overlay.delete(key);
-    state.emit(Effect::VersionDeleted { room, document: number });
-    Ok(Outcome::VersionDeleted { revision: state.next_revision(room)? })
+
+    fn payload_bytes(&self) -> usize {
+        self.path.as_bytes().len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let DeleteVersion { room, ref path, version } = self;
+        let number = Document::find(state, room, path)?.number;
+        let key = state.keys.document_version(room, number, version);
+        if state.overlay.get(&key)?.is_none() {
+            return Err(Refusal::VersionNotFound.into());
+        }
+        state.overlay.delete(key);
+        state.emit(Effect::VersionDeleted { room, document: number });
+        Ok(Outcome::VersionDeleted { revision: state.next_revision(room)? })
+    }
 }

@@ -7,6 +7,11 @@ use conclave_types::{
 };
 
 use super::{ROOM, SESSION, SLOT};
+use crate::operation::{
+    AckDeliveries, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
+    DeleteDocument, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries,
+    PostMessage, PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
+};
 use crate::{
     Advance, Command, Configure, ItemOptions, MessageRetention, Operation, Origin, Receiver, SessionFrame,
     SettingsPatch, StreamEvent,
@@ -23,17 +28,17 @@ pub fn queue() -> conclave_types::QueueName {
 }
 
 pub fn create_room(name: &str) -> Operation {
-    Operation::CreateRoom {
+    Operation::CreateRoom(CreateRoom {
         slot: SLOT,
         project: "project".parse().unwrap(),
         room: name.parse().unwrap(),
         metadata: [("colour".to_owned(), "blue".to_owned())].into(),
         annotations: Default::default(),
-    }
+    })
 }
 
 pub fn delete_room() -> Operation {
-    Operation::DeleteRoom { room: ROOM, expected_etag: None }
+    Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None })
 }
 
 pub fn send(bodies: &[&str]) -> Operation {
@@ -47,14 +52,14 @@ pub fn send_with(bodies: &[&str], options: impl Fn() -> ItemOptions) -> Operatio
 
 pub fn send_each(items: &[(&str, ItemOptions)]) -> Operation {
     let options = (0..).zip(items).filter(|(_, (_, options))| *options != ItemOptions::default());
-    Operation::SendItems {
+    Operation::SendItems(SendItems {
         room: ROOM,
         queue: queue(),
         create: true,
         sender: "ann".parse().unwrap(),
         items: items.iter().map(|(body, _)| Bytes::copy_from_slice(body.as_bytes())).collect(),
         options: options.map(|(index, (_, options))| (index, options.clone())).collect(),
-    }
+    })
 }
 
 pub fn priority(priority: u8) -> ItemOptions {
@@ -78,7 +83,7 @@ pub fn lease(max_items: u32) -> Operation {
 }
 
 pub fn lease_as(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) -> Operation {
-    Operation::LeaseItems {
+    Operation::LeaseItems(LeaseItems {
         room: ROOM,
         queue: queue(),
         create: true,
@@ -89,13 +94,13 @@ pub fn lease_as(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) 
         again,
         take: false,
         window: 0,
-    }
+    })
 }
 
 /// A lease for a consumer, which holds at most `window` then.
 pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease(max_items);
-    if let Operation::LeaseItems { consumer: by, window: most, .. } = &mut operation {
+    if let Operation::LeaseItems(LeaseItems { consumer: by, window: most, .. }) = &mut operation {
         (*by, *most) = (consumer.to_owned(), window);
     }
     operation
@@ -104,7 +109,7 @@ pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
 /// Leases items for a stream of ann's consumer.
 pub fn stream_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease_for(consumer, max_items, window);
-    if let Operation::LeaseItems { receiver, .. } = &mut operation {
+    if let Operation::LeaseItems(LeaseItems { receiver, .. }) = &mut operation {
         *receiver = Receiver::Consumer { participant: "ann".parse().unwrap() };
     }
     operation
@@ -113,13 +118,13 @@ pub fn stream_for(consumer: &str, max_items: u32, window: u32) -> Operation {
 /// Records an event of a stream of ann's consumer.
 pub fn stream_event(consumer: &str, event: StreamEvent) -> Operation {
     let (consumer, participant) = (consumer.to_owned(), "ann".parse().unwrap());
-    Operation::RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event }
+    Operation::RecordStreamEvent(RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event })
 }
 
 /// A receive of at most once.
 pub fn take(max_items: u32) -> Operation {
     let mut operation = lease(max_items);
-    if let Operation::LeaseItems { take, .. } = &mut operation {
+    if let Operation::LeaseItems(LeaseItems { take, .. }) = &mut operation {
         *take = true;
     }
     operation
@@ -130,12 +135,12 @@ pub fn deliveries(of: &[(u64, u32)]) -> Vec<DeliveryId> {
 }
 
 pub fn ack(of: &[(u64, u32)]) -> Operation {
-    Operation::AckDeliveries { room: ROOM, queue: queue(), deliveries: deliveries(of) }
+    Operation::AckDeliveries(AckDeliveries { room: ROOM, queue: queue(), deliveries: deliveries(of) })
 }
 
 pub fn nack(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
     let (room, queue, reason) = (ROOM, queue(), "not now".into());
-    Operation::NackDeliveries {
+    Operation::NackDeliveries(NackDeliveries {
         room,
         queue,
         deliveries: deliveries(of),
@@ -143,12 +148,12 @@ pub fn nack(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
         reject: false,
         release: false,
         reason,
-    }
+    })
 }
 
 pub fn reject(of: &[(u64, u32)]) -> Operation {
     let (room, queue, reason) = (ROOM, queue(), "no use".into());
-    Operation::NackDeliveries {
+    Operation::NackDeliveries(NackDeliveries {
         room,
         queue,
         deliveries: deliveries(of),
@@ -156,59 +161,67 @@ pub fn reject(of: &[(u64, u32)]) -> Operation {
         reject: true,
         release: false,
         reason,
-    }
+    })
 }
 
 /// Gives deliveries back that nobody tried.
 pub fn release(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
     let (room, queue, reason) = (ROOM, queue(), String::new());
     let deliveries = deliveries(of);
-    Operation::NackDeliveries { room, queue, deliveries, delay_ms, reject: false, release: true, reason }
+    Operation::NackDeliveries(NackDeliveries {
+        room,
+        queue,
+        deliveries,
+        delay_ms,
+        reject: false,
+        release: true,
+        reason,
+    })
 }
 
 pub fn extend(of: &[(u64, u32)], lease_ms: u64) -> Operation {
-    Operation::ExtendLeases { room: ROOM, queue: queue(), deliveries: deliveries(of), lease_ms }
+    Operation::ExtendLeases(ExtendLeases { room: ROOM, queue: queue(), deliveries: deliveries(of), lease_ms })
 }
 
 /// Makes the queue with these settings.
 pub fn make(settings: SettingsPatch) -> Operation {
-    Operation::ConfigureQueue { room: ROOM, queue: queue(), how: Configure::Create, settings }
+    Operation::ConfigureQueue(ConfigureQueue { room: ROOM, queue: queue(), how: Configure::Create, settings })
 }
 
 pub fn configure(settings: SettingsPatch) -> Operation {
-    Operation::ConfigureQueue { room: ROOM, queue: queue(), how: Configure::Update, settings }
+    Operation::ConfigureQueue(ConfigureQueue { room: ROOM, queue: queue(), how: Configure::Update, settings })
 }
 
 pub fn delete_queue() -> Operation {
-    Operation::DeleteQueue { room: ROOM, queue: queue() }
+    Operation::DeleteQueue(DeleteQueue { room: ROOM, queue: queue() })
 }
 
 pub fn cancel(items: &[u64]) -> Operation {
-    Operation::CancelItems { room: ROOM, queue: queue(), items: items.to_vec() }
+    Operation::CancelItems(CancelItems { room: ROOM, queue: queue(), items: items.to_vec() })
 }
 
 pub fn move_items(to: Option<&str>, max_items: u32) -> Operation {
-    Operation::MoveItems { room: ROOM, queue: queue(), to: to.map(|name| name.parse().unwrap()), max_items }
+    Operation::MoveItems(MoveItems { room: ROOM, queue: queue(), to: to.map(|name| name.parse().unwrap()), max_items })
 }
 
 pub fn purge(max_items: u32) -> Operation {
-    Operation::PurgeItems { room: ROOM, queue: queue(), max_items }
+    Operation::PurgeItems(PurgeItems { room: ROOM, queue: queue(), max_items })
 }
 
 /// The same on another queue.
 pub fn on(name: &str, mut operation: Operation) -> Operation {
     match &mut operation {
-        Operation::SendItems { queue, .. }
-        | Operation::LeaseItems { queue, .. }
-        | Operation::AckDeliveries { queue, .. }
-        | Operation::NackDeliveries { queue, .. }
-        | Operation::ExtendLeases { queue, .. }
-        | Operation::RecordStreamEvent { queue, .. }
-        | Operation::ConfigureQueue { queue, .. }
-        | Operation::DeleteQueue { queue, .. }
-        | Operation::CancelItems { queue, .. }
-        | Operation::MoveItems { queue, .. }
-        | Operation::PurgeItems { queue, .. } => *queue = name.parse().unwrap(),
+        Operation::SendItems(SendItems { queue, .. })
+        | Operation::LeaseItems(LeaseItems { queue, .. })
+        | Operation::AckDeliveries(AckDeliveries { queue, .. })
+        | Operation::NackDeliveries(NackDeliveries { queue, .. })
+        | Operation::ExtendLeases(ExtendLeases { queue, .. })
+        | Operation::RecordStreamEvent(RecordStreamEvent { queue, .. })
+        | Operation::ConfigureQueue(ConfigureQueue { queue, .. })
+        | Operation::DeleteQueue(DeleteQueue { queue, .. })
+        | Operation::CancelItems(CancelItems { queue, .. })
+        | Operation::MoveItems(MoveItems { queue, .. })
+        | Operation::PurgeItems(PurgeItems { queue, .. }) => *queue = name.parse().unwrap(),
         _ => panic!("not an operation on a queue"),
     }
     operation
@@ -228,14 +241,14 @@ pub fn push(document: &str, added: &[(u64, u64, u64)]) -> Operation {
 }
 
 pub fn push_with(document: &str, clocks: UpdateClocks, update: &str) -> Operation {
-    Operation::PushUpdate {
+    Operation::PushUpdate(PushUpdate {
         room: ROOM,
         path: path(document),
         create: true,
         author: "ann".parse().unwrap(),
         clocks,
         update: Bytes::copy_from_slice(update.as_bytes()),
-    }
+    })
 }
 
 pub fn clocks(added: &[(u64, u64, u64)], required: &[(u64, u64)], deletes: bool) -> UpdateClocks {
@@ -245,39 +258,51 @@ pub fn clocks(added: &[(u64, u64, u64)], required: &[(u64, u64)], deletes: bool)
 }
 
 pub fn create_document(document: &str) -> Operation {
-    Operation::CreateDocument { room: ROOM, path: path(document) }
+    Operation::CreateDocument(CreateDocument { room: ROOM, path: path(document) })
 }
 
 pub fn rename_document(from: &str, to: &str) -> Operation {
-    Operation::RenameDocument { room: ROOM, from: path(from), to: path(to) }
+    Operation::RenameDocument(RenameDocument { room: ROOM, from: path(from), to: path(to) })
 }
 
 pub fn delete_document(document: &str) -> Operation {
-    Operation::DeleteDocument { room: ROOM, path: path(document) }
+    Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document) })
 }
 
 /// A version that somebody saves, of a document of 100 bytes.
 pub fn save(document: &str, label: &str) -> Operation {
-    Operation::CreateVersion { room: ROOM, path: path(document), label: label.into(), automatic: false, bytes: 100 }
+    Operation::CreateVersion(CreateVersion {
+        room: ROOM,
+        path: path(document),
+        label: label.into(),
+        automatic: false,
+        bytes: 100,
+    })
 }
 
 /// A version that the host makes by itself.
 pub fn save_automatically(document: &str, bytes: u64) -> Operation {
-    Operation::CreateVersion { room: ROOM, path: path(document), label: String::new(), automatic: true, bytes }
+    Operation::CreateVersion(CreateVersion {
+        room: ROOM,
+        path: path(document),
+        label: String::new(),
+        automatic: true,
+        bytes,
+    })
 }
 
 pub fn delete_version(document: &str, version: u64) -> Operation {
-    Operation::DeleteVersion { room: ROOM, path: path(document), version: Revision(version) }
+    Operation::DeleteVersion(DeleteVersion { room: ROOM, path: path(document), version: Revision(version) })
 }
 
 pub fn post(message: &str) -> Operation {
     let message = Bytes::copy_from_slice(message.as_bytes());
-    Operation::PostMessage { room: ROOM, sender: "ann".parse().unwrap(), message }
+    Operation::PostMessage(PostMessage { room: ROOM, sender: "ann".parse().unwrap(), message })
 }
 
 pub fn retain(retention: MessageRetention) -> Operation {
     let retention = Some(retention);
-    Operation::UpdateRoom { room: ROOM, metadata: None, annotations: None, retention, expected_etag: None }
+    Operation::UpdateRoom(UpdateRoom { room: ROOM, metadata: None, annotations: None, retention, expected_etag: None })
 }
 
 pub fn advance(limit: u32) -> Operation {
@@ -301,14 +326,14 @@ pub fn frame_of(attachment: u64, sequence: u64, acknowledged: u64, operation: Op
 }
 
 pub fn attach(presented: u64, issued: u64, unacknowledged: bool) -> Operation {
-    Operation::AttachSession {
+    Operation::AttachSession(AttachSession {
         room: ROOM,
         session: SESSION,
         owner: "ann".parse().unwrap(),
         presented: AttachmentNumber(presented),
         issued: Timestamp(issued),
         unacknowledged,
-    }
+    })
 }
 
 pub fn request(id: &str, operation: Operation) -> Command {

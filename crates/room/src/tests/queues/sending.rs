@@ -2,6 +2,7 @@ use conclave_types::{QueueName, Revision, Timestamp};
 
 use super::super::audit::audit;
 use super::super::harness::*;
+use crate::operation::{LeaseItems, SendItems};
 use crate::{ItemOptions, NotBefore, Operation, Outcome, Refusal, SettingsPatch, read};
 
 fn duplicates(outcome: &Outcome) -> &[u32] {
@@ -54,7 +55,9 @@ fn a_queue_is_made_only_if_asked_for() {
     let mut shard = Shard::with_room();
     let without_create = |mut operation: Operation| {
         match &mut operation {
-            Operation::SendItems { create, .. } | Operation::LeaseItems { create, .. } => *create = false,
+            Operation::SendItems(SendItems { create, .. }) | Operation::LeaseItems(LeaseItems { create, .. }) => {
+                *create = false
+            }
             _ => {}
         }
         operation

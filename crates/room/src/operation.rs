@@ -1,0 +1,115 @@
+//! The list of all operations. Each is a struct that implements [`Apply`] in a file of its own.
+
+use conclave_types::RoomUid;
+
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, TableError};
+
+macro_rules! operations {
+    ($($name:ident in $($module:ident)::+ = $kind:expr,)*) => {
+        $(pub use crate::$($module::)+$name;)*
+
+        /// One transaction over a shard.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Operation {
+            $($name($name),)*
+        }
+
+        $(impl From<$name> for Operation {
+            fn from(operation: $name) -> Self {
+                Operation::$name(operation)
+            }
+        })*
+
+        impl Operation {
+            /// Returns an upper bound for the bytes of its large fields.
+            pub fn payload_bytes(&self) -> usize {
+                match self {
+                    $(Operation::$name(operation) => operation.payload_bytes(),)*
+                }
+            }
+
+            /// Returns the number that is stored with a request id; none if the outcome is not stored for retries.
+            pub(crate) fn kind(&self) -> Option<u8> {
+                match self {
+                    $(Operation::$name(_) => $kind,)*
+                }
+            }
+
+            pub(crate) fn target(&self) -> Target<'_> {
+                match self {
+                    $(Operation::$name(operation) => operation.target(),)*
+                }
+            }
+
+            fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+                match self {
+                    $(Operation::$name(operation) => operation.apply(state),)*
+                }
+            }
+        }
+    };
+}
+
+/// Kind of [`PushUpdate`]. Hosts look up its stored outcome before they admit an update.
+pub(crate) const PUSH_KIND: u8 = 7;
+
+// Name, module and kind. Kinds are stored: never change or reuse one. Operations that only hosts propose have none.
+operations! {
+    CreateRoom in room::create = Some(1),
+    UpdateRoom in room::update = Some(2),
+    DeleteRoom in room::delete = Some(3),
+    AttachSession in session::attach = None,
+    SendItems in queue::send = Some(4),
+    SendRun in queue::send = Some(4),
+    LeaseItems in queue::lease = None,
+    AckDeliveries in queue::ack = Some(5),
+    NackDeliveries in queue::give_back = Some(11),
+    ExtendLeases in queue::extend = Some(12),
+    RecordStreamEvent in queue::record_stream_event = None,
+    ConfigureQueue in queue::configure = Some(13),
+    DeleteQueue in queue::delete = Some(19),
+    CancelItems in queue::cancel = Some(14),
+    MoveItems in queue::carry = Some(15),
+    PurgeItems in queue::purge = Some(16),
+    CreateDocument in document::create = Some(6),
+    PushUpdate in document::push = Some(PUSH_KIND),
+    RenameDocument in document::rename = Some(8),
+    DeleteDocument in document::delete = Some(9),
+    CreateVersion in document::version::create = Some(17),
+    DeleteVersion in document::version::delete = Some(18),
+    PostMessage in message::post = Some(10),
+    Advance in advance = None,
+}
+
+impl Operation {
+    /// Returns the room that it works in; none if it creates a room or works on the whole shard.
+    pub fn room(&self) -> Option<RoomUid> {
+        match self.target() {
+            Target::Shard | Target::NewRoom(..) => None,
+            Target::Room(room) | Target::Child(room, _) => Some(room),
+        }
+    }
+
+    /// True if its outcome is stored for retries. A lease is recognised by its in-flight records instead.
+    pub fn is_durable(&self) -> bool {
+        self.kind().is_some()
+    }
+
+    /// Runs it as a transaction: as a whole, or refused without a trace.
+    pub(crate) fn transact(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
+        state.savepoint();
+        match self.apply(state) {
+            Ok(outcome) => {
+                state.keep();
+                Ok(outcome)
+            }
+            Err(ApplyError::Refused(refusal)) => {
+                state.rollback();
+                Ok(Outcome::Refused(refusal))
+            }
+            Err(ApplyError::Table(error)) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The interface of an operation: one transaction over the shard's state.
+
+use conclave_types::{RoomName, RoomUid, Slot};
+
+use crate::state::State;
+use crate::{Outcome, Refusal, TableError};
+
+/// An operation. Each has a file of its own, and a line in the list of [`crate::operation`].
+pub(crate) trait Apply {
+    /// Returns the resource that the operation changes. A retry with the same request id must name the same one.
+    fn target(&self) -> Target<'_>;
+
+    /// Returns an upper bound for the bytes of its large fields. The proposer fills log entries by it.
+    fn payload_bytes(&self) -> usize {
+        0
+    }
+
+    /// Changes the state. After a refusal the caller rolls all changes back.
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError>;
+}
+
+/// The resource that an operation changes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Target<'a> {
+    Shard,
+    /// A room that has no number yet.
+    NewRoom(Slot, &'a RoomName),
+    Room(RoomUid),
+    /// A queue or document of a room, by its name.
+    Child(RoomUid, &'a [u8]),
+}
+
+/// The reason why an operation ended early. Both kinds convert with `?`.
+#[derive(Debug)]
+pub(crate) enum ApplyError {
+    /// Becomes the command's outcome.
+    Refused(Refusal),
+    /// Stops the replica.
+    Table(TableError),
+}
+
+impl From<Refusal> for ApplyError {
+    fn from(refusal: Refusal) -> Self {
+        ApplyError::Refused(refusal)
+    }
+}
+
+impl From<TableError> for ApplyError {
+    fn from(error: TableError) -> Self {
+        ApplyError::Table(error)
+    }
+}
