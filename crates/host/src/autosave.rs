@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use conclave_room::operation::CreateVersion;
 use conclave_room::{Change, ChangeKind, Command, Effect, Operation, Origin, Outcome, read};
+use conclave_room_wire::refusal::refused;
 use conclave_types::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -103,7 +104,7 @@ async fn save(shard: &Shard, leading: &Leading, (room, document): DocumentKey) -
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
     let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
     match leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await {
-        Ok(Outcome::Refused(refusal)) => Err(refusal.into()),
+        Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
         Ok(_) => Ok(()),
         Err(unproposed) => Err(shard.unproposed(unproposed)),
     }

@@ -17,10 +17,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use conclave_proto::events::{EncodedEvent, EventBatch};
+use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;
-use conclave_proto::{items, v1};
 use conclave_room::operation::LeaseItems;
 use conclave_room::{DeliveredItem, Operation, Receiver, read};
+use conclave_room_wire::items;
 use conclave_telemetry::trace;
 use conclave_types::{ParticipantName, QueueName, Revision};
 use tokio::sync::{Notify, mpsc};

@@ -23,6 +23,7 @@ use conclave_proto::resource::DocumentResource;
 use conclave_proto::v1;
 use conclave_room::operation::{CreateDocument, DeleteDocument, RenameDocument};
 use conclave_room::{Change, ChangeKind, Command, DocumentView, Effect, Operation, Origin, Outcome, read};
+use conclave_room_wire::refusal::refused;
 use conclave_types::{Clocks, DocumentPath, ParticipantName, RoomUid};
 use parking_lot::Mutex;
 
@@ -114,7 +115,7 @@ pub async fn open(
         let origin = Origin::Call { participant: participant.clone() };
         match leading.proposer.propose_in_turn(Command { origin, operation }).await {
             Ok(Outcome::DocumentReady { .. }) => {}
-            Ok(Outcome::Refused(refusal)) => return Err(refusal.into()),
+            Ok(Outcome::Refused(refusal)) => return Err(refused(refusal)),
             Ok(other) => return Err(faults::other_outcome("create_document", &other)),
             Err(unproposed) => return Err(shard.unproposed(unproposed)),
         }

@@ -30,6 +30,7 @@ use std::sync::Arc;
 use conclave_auth::Claims;
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1;
+use conclave_room_wire::refusal::refused;
 use conclave_types::{Clocks, DocumentPath, QueueName, Revision, RoomName, RoomUid};
 use tokio::sync::Notify;
 
@@ -240,7 +241,7 @@ impl FeedPlace {
         let found = conclave_room::read::queue(&self.shard.tables(), self.shard.group_id(), self.room, queue);
         match found.map_err(crate::shard::broken)? {
             Some(_) => Ok(()),
-            None => Err(conclave_room::Refusal::QueueNotFound.into()),
+            None => Err(refused(conclave_room::Refusal::QueueNotFound)),
         }
     }
 

@@ -21,7 +21,6 @@ mod cluster_time;
 mod compactor;
 mod consume;
 mod consumers;
-mod convert;
 mod documents;
 mod ephemeral;
 mod faults;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_faults::{Bug, planted};
-use conclave_proto::log::decode_batch;
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
 use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, change_due};
+use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::{GroupId, Timestamp};
@@ -190,9 +190,9 @@ mod released;
 mod tests {
     use std::collections::BTreeMap;
 
-    use conclave_proto::log::encode_batch;
     use conclave_room::operation::{CreateRoom, LeaseItems, SendItems};
     use conclave_room::{Origin, Outcome};
+    use conclave_room_wire::log::encode_batch;
     use conclave_storage::{EngineView, KeyRange, MemoryEngine};
     use conclave_types::{RoomNumber, RoomUid, Slot};
 

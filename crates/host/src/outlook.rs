@@ -2,6 +2,7 @@
 
 use conclave_room::read;
 use conclave_room::{QueueState, QueueView, Refusal};
+use conclave_room_wire::refusal::refused;
 use conclave_types::{QueueName, RoomUid};
 
 use crate::faults::Fault;
@@ -73,6 +74,6 @@ impl Taker {
     /// A fault once the room is deleted. Who waits there has to ask: nothing more will come.
     pub fn room_is_there(&self, shard: &Shard) -> Result<(), Fault> {
         let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
-        revision.map(drop).ok_or_else(|| Refusal::RoomNotFound.into())
+        revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))
     }
 }

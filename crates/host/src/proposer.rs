@@ -9,9 +9,9 @@ mod anticipation;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_proto::log::encode_batch;
 use conclave_raft::{Group, LeaderTerm, ProposeError, Proposed};
 use conclave_room::{Command, Operation, Outcome, Stamp};
+use conclave_room_wire::log::encode_batch;
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::trace::Passage;
 use conclave_types::limits::{MAX_BATCH_BYTES, MAX_BATCH_COMMANDS};

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_faults::{Point, reached};
-use conclave_proto::{items, v1};
+use conclave_proto::v1;
 use conclave_room::operation::LeaseItems;
 use conclave_room::{Command, DeliveredItem, Operation, Origin, Outcome, Receiver};
+use conclave_room_wire::items;
+use conclave_room_wire::refusal::refused;
 use conclave_telemetry::trace;
 use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use tokio::time::Instant;
@@ -191,7 +193,7 @@ pub async fn propose_lease(
             }
             Ok((deliveries, revision))
         }
-        Outcome::Refused(refusal) => Err(refusal.into()),
+        Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::other_outcome("receive", &other)),
     }
 }

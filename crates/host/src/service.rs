@@ -20,6 +20,7 @@ use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::resource::{QueuePath, RoomPath};
 use conclave_proto::v1::ErrorReason;
 use conclave_room::{Command, Operation, Origin, Outcome};
+use conclave_room_wire::refusal::refused;
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::trace;
 use conclave_types::{QueueName, ReplicaId, RoomName, RoomUid, ShardId, Slot};
@@ -159,7 +160,7 @@ async fn propose(
         None => Origin::Call { participant },
     };
     match leading.proposer.propose(Command { origin, operation }).await {
-        Ok(Outcome::Refused(refusal)) => Err(refusal.into()),
+        Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
         Ok(outcome) => Ok(outcome),
         Err(unproposed) => Err(shard.unproposed(unproposed)),
     }

@@ -11,6 +11,7 @@
 
 use conclave_room::operation::RecordStreamEvent;
 use conclave_room::{Command, Operation, Origin, Outcome, StreamEvent, read};
+use conclave_room_wire::refusal::refused;
 use conclave_types::FeatureLevel;
 
 use crate::consumers::ConsumerId;
@@ -65,7 +66,7 @@ async fn record(leading: &Leading, id: &ConsumerId, event: StreamEvent) -> Resul
     let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
     match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
         Outcome::Advanced { more } => Ok(more),
-        Outcome::Refused(refusal) => Err(refusal.into()),
+        Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::other_outcome("consume", &other)),
     }
 }

@@ -1,22 +1,17 @@
-//! Queue items on their way in and out.
+//! Queue items on their way in: limits, and the bytes that are stored.
 //!
 //! An item is stored as the bytes of a `NewItem`: those that its sender encoded where they ask for nothing
 //! ([`PlainSend`]), else encoded anew from what was understood of them.
 
 use bytes::Bytes;
-use conclave_room::read::{ItemPlace, ItemView};
-use conclave_room::{DeadLetter, DeadReason, DeliveredItem, Failure, FailureKind, ItemOptions, NotBefore};
-use conclave_types::Timestamp;
 use conclave_types::limits::{
-    MAX_BATCH_ITEMS, MAX_GROUP_BYTES, MAX_ITEM_BYTES, MAX_ITEM_TIME_MS, MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES,
-    MAX_LABELS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY, MAX_REQUEST_ID_BYTES,
+    MAX_BATCH_ITEMS, MAX_ITEM_BYTES, MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES, MAX_LABELS, MAX_REQUEST_ID_BYTES,
 };
 use prost::Message;
 
 use crate::status::ApiError;
-use crate::time;
 use crate::v1;
-use crate::wire::{Fields, Malformed};
+use crate::wire::Fields;
 
 /// Most bytes of an item's content type.
 pub const MAX_CONTENT_TYPE_BYTES: usize = 128;
@@ -79,139 +74,9 @@ pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
     items.iter().enumerate().map(encode).collect()
 }
 
-/// What an item asks for beside being delivered; none for one that asks for nothing. `index` names it in the error, and
-/// `now` is the room's clock, by which a moment may be too far away; few items need it read.
-pub fn item_options(
-    item: &v1::NewItem,
-    index: usize,
-    now: impl FnOnce() -> Timestamp,
-) -> Result<Option<ItemOptions>, ApiError> {
-    let name = |field: &str| format!("items[{index}].{field}");
-    let invalid = |field: &str, rule: &str| ApiError::field_invalid(&name(field), rule);
-    let ms = |field: &str, duration: Option<&prost_types::Duration>| match duration.map(time::ms_of_duration) {
-        None => Ok(None),
-        Some(Some(ms)) if ms <= MAX_ITEM_TIME_MS => Ok(Some(ms)),
-        Some(_) => Err(invalid(field, "must be 0 to 366 days")),
-    };
-    let priority = u8::try_from(item.priority).ok().filter(|priority| u32::from(*priority) <= MAX_PRIORITY);
-    let priority = priority.ok_or_else(|| invalid("priority", "must be 0 to 9"))?;
-    check(item.group.len(), MAX_GROUP_BYTES, || name("group"))?;
-    check(item.message_id.len(), MAX_MESSAGE_ID_BYTES, || name("message_id"))?;
-
-    let delay = ms("delay", item.delay.as_ref())?;
-    let not_before = match (delay, &item.deliver_time) {
-        (Some(_), Some(_)) => return Err(invalid("deliver_time", "must not be set beside delay")),
-        (None | Some(0), None) => NotBefore::Now,
-        (Some(ms), None) => NotBefore::After(ms),
-        (None, Some(at)) => {
-            let at = time::timestamp_of(at).filter(|at| at.since_ms(now()) <= MAX_ITEM_TIME_MS);
-            NotBefore::At(
-                at.ok_or_else(|| invalid("deliver_time", "must be a moment of the next 366 days, or a past one"))?,
-            )
-        }
-    };
-    if !item.group.is_empty() && not_before != NotBefore::Now {
-        let field = if delay.is_some() { "delay" } else { "deliver_time" };
-        return Err(invalid(
-            field,
-            "must not be set on an item of a group: its turn is when the one before is settled",
-        ));
-    }
-    let ttl_ms = ms("time_to_live", item.time_to_live.as_ref())?;
-    if ttl_ms == Some(0) {
-        return Err(invalid("time_to_live", "must be 1 millisecond to 366 days"));
-    }
-    let given = |text: &str| (!text.is_empty()).then(|| Bytes::copy_from_slice(text.as_bytes()));
-    let (group, message_id) = (given(&item.group), given(&item.message_id));
-    let options = ItemOptions { priority, not_before, ttl_ms, group, message_id };
-    Ok((options != ItemOptions::default()).then_some(options))
-}
-
 /// A `request_id` is absent (empty) or at most 64 bytes.
 pub fn check_request_id(request_id: &str) -> Result<(), ApiError> {
     at_most("request_id", MAX_REQUEST_ID_BYTES, request_id.len())
-}
-
-/// A delivery as its receiver gets it; `clock` is the applied clock of the moment. The body stays a slice.
-pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, Malformed> {
-    let sent = v1::NewItem::decode(item.item).map_err(|_| Malformed("a stored item is not readable"))?;
-    Ok(v1::Delivery {
-        id: Some(v1::DeliveryId { item: item.delivery.item, attempt: item.delivery.attempt }),
-        body: sent.body,
-        content_type: sent.content_type,
-        headers: sent.headers,
-        send_time: Some(time::timestamp(item.send_time)),
-        sender: item.sender.to_string(),
-        revision: item.revision.0,
-        lease_remaining: Some(time::duration_of_ms(item.deadline.since_ms(clock))),
-        priority: item.priority.into(),
-        group: text(item.group)?,
-        message_id: sent.message_id,
-        dead_letter: item.dead.map(dead_letter).transpose()?,
-    })
-}
-
-/// An item where it stands, for one who looks at it.
-pub fn queue_item(view: ItemView) -> Result<v1::QueueItem, Malformed> {
-    let state = match view.place {
-        ItemPlace::Ready => v1::ItemState::Ready,
-        ItemPlace::InFlight => v1::ItemState::Leased,
-        ItemPlace::Delayed => v1::ItemState::Delayed,
-        ItemPlace::Grouped => v1::ItemState::Grouped,
-    };
-    let content = v1::NewItem::decode(view.item).map_err(|_| Malformed("a stored item is not readable"))?;
-    let (consumer, lease_end) = view.held.unzip();
-    Ok(v1::QueueItem {
-        item: view.number,
-        state: state.into(),
-        content: Some(content),
-        send_time: Some(time::timestamp(view.send_time)),
-        sender: view.sender.to_string(),
-        revision: view.revision.0,
-        attempts: view.attempts,
-        ready_time: view.due.map(time::timestamp),
-        expire_time: view.expires.map(time::timestamp),
-        consumer: consumer.unwrap_or_default(),
-        lease_end_time: lease_end.map(time::timestamp),
-        dead_letter: view.dead.map(dead_letter).transpose()?,
-    })
-}
-
-fn dead_letter(dead: DeadLetter) -> Result<v1::DeadLetter, Malformed> {
-    let reason = match dead.reason {
-        DeadReason::TooManyAttempts => v1::dead_letter::Reason::TooManyAttempts,
-        DeadReason::Rejected => v1::dead_letter::Reason::Rejected,
-    };
-    let failure = |failure: Failure| {
-        let kind = match failure.kind {
-            FailureKind::LeaseEnded | FailureKind::ConsumerLost | FailureKind::SharedLoss => {
-                v1::failed_delivery::Kind::LeaseEnded
-            }
-            FailureKind::Nacked => v1::failed_delivery::Kind::Nacked,
-            FailureKind::Rejected => v1::failed_delivery::Kind::Rejected,
-        };
-        v1::FailedDelivery {
-            attempt: failure.attempt,
-            consumer: failure.consumer,
-            time: Some(time::timestamp(failure.time)),
-            kind: kind.into(),
-            reason: failure.reason,
-        }
-    };
-    Ok(v1::DeadLetter {
-        queue: dead.queue.to_string(),
-        item: dead.item,
-        time: Some(time::timestamp(dead.time)),
-        reason: reason.into(),
-        attempts: dead.attempts,
-        group: text(dead.group)?,
-        failures: dead.failures.into_iter().map(failure).collect(),
-    })
-}
-
-/// A group, which was text when it was sent.
-fn text(group: Option<Bytes>) -> Result<String, Malformed> {
-    String::from_utf8(group.unwrap_or_default().into()).map_err(|_| Malformed("a stored group is not readable"))
 }
 
 fn check_count(count: usize) -> Result<(), ApiError> {
@@ -271,8 +136,8 @@ pub(crate) fn at_most(field: &str, limit: usize, actual: usize) -> Result<(), Ap
     check(actual, limit, || field.to_owned())
 }
 
-/// The name is made only for a refusal.
-pub(crate) fn check(actual: usize, limit: usize, field: impl FnOnce() -> String) -> Result<(), ApiError> {
+/// Refuses a size over its limit. `field` is called only for a refusal.
+pub fn check(actual: usize, limit: usize, field: impl FnOnce() -> String) -> Result<(), ApiError> {
     if actual > limit { Err(ApiError::too_large(&field(), limit, actual)) } else { Ok(()) }
 }
 
@@ -280,7 +145,6 @@ pub(crate) fn check(actual: usize, limit: usize, field: impl FnOnce() -> String)
 mod tests {
     use std::collections::BTreeMap;
 
-    use conclave_types::{DeliveryId, Revision};
     use proptest::prelude::*;
 
     use super::*;
@@ -376,26 +240,5 @@ mod tests {
     fn an_item_at_its_limit_passes() {
         let items = vec![item(vec![7; MAX_ITEM_BYTES]); 2];
         assert!(encode_items(&items).is_ok());
-    }
-
-    #[test]
-    fn a_delivery_carries_the_item_and_the_remaining_lease() {
-        let sent = item(b"hello".to_vec());
-        let delivered = DeliveredItem {
-            delivery: DeliveryId { item: 3, attempt: 2 },
-            item: sent.encode_to_vec().into(),
-            sender: "ada".parse().expect("a valid name"),
-            send_time: Timestamp(1_500),
-            revision: Revision(9),
-            deadline: Timestamp(31_500),
-            priority: 7,
-            group: Some(Bytes::from_static(b"g")),
-            dead: None,
-            isolation_ms: 0,
-        };
-        let delivery = delivery(delivered, Timestamp(30_000)).expect("a readable item");
-        assert_eq!((delivery.body, delivery.content_type.as_str()), (sent.body, "text/plain"));
-        assert_eq!(delivery.lease_remaining, Some(prost_types::Duration { seconds: 1, nanos: 500_000_000 }));
-        assert_eq!(delivery.send_time, Some(prost_types::Timestamp { seconds: 1, nanos: 500_000_000 }));
     }
 }

@@ -1,17 +1,15 @@
-//! The wire: generated code for `proto/`, and the conversions between wire and domain.
+//! The wire: generated code for `proto/`, and helpers to read its messages.
 //!
-//! Everything that crosses a process boundary or lands in a log is encoded and decoded here, and every status is made
-//! here ([`status`]). This crate must not know sockets, storage or what a command does.
+//! Every status is made here ([`status`]). This crate must not know sockets, storage or the room state machine;
+//! `conclave-room-wire` converts to and from that.
 //!
-//! Start with `proto/conclave/v1/`, then [`log`] (the payload of a log entry) and [`envelope`] (what a gateway reads of
-//! a frame that it forwards).
+//! Start with `proto/conclave/v1/`, then [`envelope`] (what a gateway reads of a frame that it forwards).
 
 pub mod codec;
 pub mod envelope;
 pub mod events;
 pub mod items;
 pub mod limits;
-pub mod log;
 pub mod messages;
 pub mod page;
 pub mod received;

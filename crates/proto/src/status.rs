@@ -186,8 +186,6 @@ fn name_of(reason: ErrorReason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use conclave_room::Refusal;
-
     use super::*;
     use crate::descriptor::error_reasons;
 
@@ -266,19 +264,6 @@ mod tests {
         let invalid = ApiError::update_invalid("update", "must be a Yjs v1 update");
         assert_eq!(invalid.message, "update must be a Yjs v1 update");
         assert_eq!(told(invalid), [pair("field", "update"), pair("rule", "must be a Yjs v1 update")]);
-    }
-
-    #[test]
-    fn refusals_of_documents_keep_their_reasons() {
-        for (refusal, error) in [
-            (Refusal::DocumentExists, ApiError::document_exists()),
-            (Refusal::DocumentLimit, ApiError::document_limit()),
-            (Refusal::NeedSync, ApiError::need_sync()),
-        ] {
-            assert_eq!(ApiError::from(refusal), error);
-        }
-        let reason = ApiError::from(Refusal::DocumentNotFound).reason;
-        assert_eq!(reason, ApiError::document_not_found("notes/a").reason);
     }
 
     #[test]

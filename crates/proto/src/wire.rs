@@ -10,7 +10,7 @@ pub struct Malformed(pub &'static str);
 
 /// The value of one field, borrowed from the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Value<'a> {
+pub enum Value<'a> {
     Varint(u64),
     /// Eight or four bytes; no message of ours reads them, so they are only skipped.
     Fixed,
@@ -18,18 +18,18 @@ pub(crate) enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    pub(crate) fn uint(self) -> Result<u64, Malformed> {
+    pub fn uint(self) -> Result<u64, Malformed> {
         match self {
             Value::Varint(value) => Ok(value),
             _ => Err(Malformed("a number has another wire type")),
         }
     }
 
-    pub(crate) fn flag(self) -> Result<bool, Malformed> {
+    pub fn flag(self) -> Result<bool, Malformed> {
         Ok(self.uint()? != 0)
     }
 
-    pub(crate) fn bytes(self) -> Result<&'a [u8], Malformed> {
+    pub fn bytes(self) -> Result<&'a [u8], Malformed> {
         match self {
             Value::Bytes(bytes) => Ok(bytes),
             _ => Err(Malformed("a length-delimited field has another wire type")),
@@ -37,24 +37,24 @@ impl<'a> Value<'a> {
     }
 
     /// The numbers of a packed list.
-    pub(crate) fn packed(self) -> Result<Packed<'a>, Malformed> {
+    pub fn packed(self) -> Result<Packed<'a>, Malformed> {
         Ok(Packed { rest: Fields::of(self.bytes()?) })
     }
 
-    pub(crate) fn text(self) -> Result<&'a str, Malformed> {
+    pub fn text(self) -> Result<&'a str, Malformed> {
         std::str::from_utf8(self.bytes()?).map_err(|_| Malformed("a string is not UTF-8"))
     }
 }
 
 /// The numbers of a packed list, in order. Ends after the first error.
 #[derive(Debug, Clone)]
-pub(crate) struct Packed<'a> {
+pub struct Packed<'a> {
     rest: Fields<'a>,
 }
 
 impl Packed<'_> {
     /// How many there are, if the list is well formed.
-    pub(crate) fn count_hint(&self) -> usize {
+    pub fn count_hint(&self) -> usize {
         self.rest.rest.iter().filter(|byte| **byte < 0x80).count()
     }
 }
@@ -76,17 +76,17 @@ impl Iterator for Packed<'_> {
 
 /// The top-level fields of a message, in the order of its bytes. Ends after the first error.
 #[derive(Debug, Clone)]
-pub(crate) struct Fields<'a> {
+pub struct Fields<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    pub(crate) fn of(message: &'a [u8]) -> Self {
+    pub fn of(message: &'a [u8]) -> Self {
         Fields { rest: message }
     }
 
     /// Bytes not walked yet.
-    pub(crate) fn remaining(&self) -> usize {
+    pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 

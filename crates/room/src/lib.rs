@@ -56,8 +56,8 @@ pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };
 pub use queue::{
-    Backlog, DeadLetter, DeadReason, Failure, FailureKind, MAX_QUEUES_PER_ROOM, Overflow, QueueSettings, QueueState,
-    QueueTotals, SettingsPatch,
+    Backlog, DeadLetter, DeadReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
+    SettingsPatch,
 };
 pub use read::{
     DocumentContent, DocumentView, MessageLogView, QueueView, RoomRecord, StoredDocumentChange, StoredMessage,

@@ -53,6 +53,7 @@ pub(crate) mod settings;
 pub(crate) mod story;
 pub(crate) mod suspects;
 
+use conclave_types::limits::MAX_QUEUES_PER_ROOM;
 use conclave_types::{QueueName, Revision, RoomUid, Timestamp};
 
 use crate::codec::{Reader, Record, Writer, damaged};
@@ -74,9 +75,6 @@ pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 pub(crate) use story::Past;
 pub use story::{DeadLetter, DeadReason, Failure, FailureKind};
 
-/// Most queues of a room: a room's queues are listed in pages, and each costs a header. Queues of dead letters that are
-/// made for others, under their default names, do not count.
-pub const MAX_QUEUES_PER_ROOM: u32 = 10_000;
 /// Most deleted queues of which a room remembers something, which is for ten minutes or longer: each still costs a header,
 /// and who comes back to watch the room is told of each.
 pub(crate) const MAX_DELETED_QUEUES: u32 = 30_000;

@@ -90,6 +90,9 @@ pub const FORMER_DOCUMENT_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 pub const MAX_JSON_BYTES: usize = MAX_UNARY_BYTES - (64 << 10);
 /// Most documents of a room: each costs a header.
 pub const MAX_DOCUMENTS_PER_ROOM: u32 = 10_000;
+/// Most queues of a room: a room's queues are listed in pages, and each costs a header. Queues of dead letters that are
+/// made for others, under their default names, do not count.
+pub const MAX_QUEUES_PER_ROOM: u32 = 10_000;
 /// Versions of a document that people may save. Automatic ones come beside them and go by themselves.
 pub const MAX_SAVED_VERSIONS: usize = 200;
 pub const MAX_AUTOMATIC_VERSIONS: usize = 200;

@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use crate::cargo::Cargo;
 use graph::{Graph, Kind};
-use rules::{BESIDE, EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STORE};
+use rules::{BESIDE, EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STATE_MACHINE, STORE, WITHOUT_STATE_MACHINE};
 
 pub use rules::PURE;
 
@@ -44,6 +44,11 @@ fn violations(graph: &Graph) -> Vec<String> {
     for member in SIMULATED {
         if let Some(path) = graph.path(member, STORE, &[Kind::Normal]) {
             found.push(format!("{member} runs in simulation and must not reach {STORE}: {}", path.join(" -> ")));
+        }
+    }
+    for member in WITHOUT_STATE_MACHINE {
+        if let Some(path) = graph.path(member, STATE_MACHINE, &[Kind::Normal]) {
+            found.push(format!("{member} must not link the state machine: {}", path.join(" -> ")));
         }
     }
     found
@@ -133,6 +138,13 @@ mod tests {
         let found = violations(&graph(&edges));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].contains("conclave-host -> wrapper -> librocksdb-sys"));
+    }
+
+    #[test]
+    fn a_client_that_links_the_state_machine_through_another_crate_is_found() {
+        let edges = [("conclave-client", "wrapper", Kind::Normal), ("wrapper", "conclave-room", Kind::Normal)];
+        let path = "conclave-client -> wrapper -> conclave-room";
+        assert_eq!(violations(&graph(&edges)), [format!("conclave-client must not link the state machine: {path}")]);
     }
 
     #[test]

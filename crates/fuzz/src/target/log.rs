@@ -1,9 +1,9 @@
 //! Entries of the log: bytes from a disk or a peer are an error or commands, which written again are the same commands.
 
 use bytes::Bytes;
-use conclave_proto::log::{decode_batch, encode_batch};
 use conclave_room::operation::{DeleteRoom, PushUpdate, SendItems, UpdateRoom};
 use conclave_room::{Command, ItemOptions, Operation, Origin, SessionFrame};
+use conclave_room_wire::log::{decode_batch, encode_batch};
 use conclave_types::limits::SLOTS;
 use conclave_types::{
     AddedClocks, AttachmentNumber, RequiredClock, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,

@@ -3,13 +3,14 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use conclave_proto::items::{encode_items, item_options};
+use conclave_proto::items::encode_items;
 use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as AskedOverflow, State as AskedState};
 use conclave_room::operation::{
     AckDeliveries, CancelItems, ConfigureQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, SendItems,
 };
 use conclave_room::{Configure, Operation, Overflow, QueueState, Receiver, SettingsPatch};
+use conclave_room_wire::items::item_options;
 use conclave_types::limits::{
     LEASE_RANGE_MS, MAX_BACKOFF_MS, MAX_BATCH_ITEMS, MAX_DEDUPLICATION_WINDOW_MS, MAX_IN_FLIGHT_RANGE,
     MAX_ITEM_TIME_MS, MAX_MAX_ATTEMPTS, MAX_MAX_ITEMS, MAX_PURGE_ITEMS, MAX_QUEUE_BYTES, MAX_REASON_BYTES,

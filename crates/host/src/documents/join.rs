@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_document::{covers, diff, encode_state_vector};
 use conclave_room::{DocumentView, LocalHeader, Refusal, StoredUpdate, read};
+use conclave_room_wire::refusal::refused;
 use conclave_storage::EngineView;
 use conclave_types::{Clocks, DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
 use tracing::error;
@@ -105,7 +106,7 @@ impl Whole {
 
     pub fn header(&self) -> Result<Header, Fault> {
         let document = read::document_by_number(&self.tables(), self.group, self.room, self.document);
-        let document = document.map_err(broken)?.ok_or_else(|| Fault::from(Refusal::DocumentNotFound))?;
+        let document = document.map_err(broken)?.ok_or_else(|| refused(Refusal::DocumentNotFound))?;
         let local = read::local_header(&self.tables(), self.group, self.room, self.document).map_err(broken)?;
         Ok(Header { revision: self.revision()?, document, local })
     }
@@ -113,7 +114,7 @@ impl Whole {
     /// The room's revision. A room that is being deleted has none, and what is left of its documents is being swept.
     fn revision(&self) -> Result<Revision, Fault> {
         let revision = read::revision(&self.tables(), self.group, self.room).map_err(broken)?;
-        revision.ok_or_else(|| Fault::from(Refusal::RoomNotFound))
+        revision.ok_or_else(|| refused(Refusal::RoomNotFound))
     }
 
     pub fn clocks(&self) -> Result<Clocks, Fault> {

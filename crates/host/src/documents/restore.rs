@@ -18,6 +18,7 @@ use conclave_proto::v1::Consistency;
 use conclave_proto::v1::restore_document_request::Target;
 use conclave_room::operation::CreateVersion;
 use conclave_room::{Command, DocumentView, Operation, Origin, Outcome, Refusal, VersionView, read};
+use conclave_room_wire::refusal::refused;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, UPDATE_PART_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
 
@@ -58,7 +59,7 @@ impl Wanted {
             Wanted::AsOf(time) => versions.iter().rev().find(|version| version.change_time <= *time),
             Wanted::Version(wanted) => versions.iter().find(|version| version.version == *wanted),
         };
-        found.map(|found| Some(found.version)).ok_or_else(|| Refusal::VersionNotFound.into())
+        found.map(|found| Some(found.version)).ok_or_else(|| refused(Refusal::VersionNotFound))
     }
 }
 
@@ -113,7 +114,7 @@ impl Restoring<'_> {
                 let previous_version = previous.map_or(0, |previous| previous.version.0);
                 Ok(Some(v1::RestoreDocumentResponse { revision: revision.0, previous_version }))
             }
-            Some(Outcome::Refused(refusal)) => Err(refusal.into()),
+            Some(Outcome::Refused(refusal)) => Err(refused(refusal)),
             Some(other) => Err(faults::other_outcome("restore_document", &other)),
             None => Ok(None),
         }
@@ -181,7 +182,7 @@ impl Restoring<'_> {
 
     async fn propose(&self, operation: Operation, origin: Origin) -> Result<Outcome, Fault> {
         match self.leading.proposer.propose_in_turn(Command { origin, operation }).await {
-            Ok(Outcome::Refused(refusal)) => Err(refusal.into()),
+            Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
             Ok(outcome) => Ok(outcome),
             Err(unproposed) => Err(self.shard.unproposed(unproposed)),
         }

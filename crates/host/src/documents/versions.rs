@@ -9,6 +9,7 @@ use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_room::operation::{CreateVersion, DeleteVersion};
 use conclave_room::{DocumentContent, Operation, Refusal, VersionView, read};
+use conclave_room_wire::refusal::refused;
 use conclave_types::limits::{MAX_UNARY_BYTES, MAX_VERSION_LABEL_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid};
 use prost::Message;
@@ -147,7 +148,7 @@ impl Whole {
     pub fn bytes_at(&self, version: Option<Revision>) -> Result<u64, Fault> {
         let Some(version) = version else { return Ok(self.header()?.bytes()) };
         let found = self.versions()?.into_iter().find(|found| found.version == version);
-        Ok(found.ok_or_else(|| Fault::from(Refusal::VersionNotFound))?.bytes)
+        Ok(found.ok_or_else(|| refused(Refusal::VersionNotFound))?.bytes)
     }
 
     /// What the document held at a version that there is, or holds now.

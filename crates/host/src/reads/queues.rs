@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use conclave_proto::time::{duration_of_ms, timestamp};
+use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as ToldOverflow, State as ToldState};
 use conclave_proto::v1::server_frame::Body;
-use conclave_proto::{items, v1};
 use conclave_room::read::{self, ConsumerView, ItemPlace, ItemView, QueueStats};
 use conclave_room::{Overflow, QueueSettings, QueueState, QueueTotals, QueueView, Refusal};
+use conclave_room_wire::items;
+use conclave_room_wire::refusal::refused;
 use conclave_types::{QueueName, RoomName};
 
 use super::InRoom;
@@ -28,7 +30,7 @@ pub async fn get_queue(
     request: v1::GetQueueRequest,
 ) -> Result<Body, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let queue = queue_now(&shard, &at, &name)?.ok_or_else(|| Fault::from(Refusal::QueueNotFound))?;
+    let queue = queue_now(&shard, &at, &name)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
     let revision = shard.room_revision(at.uid)?.0;
     Ok(Body::GetQueue(Box::new(v1::GetQueueResponse { queue: Some(queue), revision })))
 }
@@ -67,7 +69,7 @@ pub async fn get_queue_stats(
     let (tables, group, now) = (shard.tables(), shard.group_id(), leading.time.stamp());
     let view = queue_now(&shard, &at, &name)?;
     let stats = read::queue_stats(&tables, group, at.uid, &name, now).map_err(broken)?;
-    let (Some(view), Some(stats)) = (view, stats) else { return Err(Refusal::QueueNotFound.into()) };
+    let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
     let consumers = read::consumers(&tables, group, at.uid, &name, MAX_CONSUMERS).map_err(broken)?;
     let QueueStats { oldest, sent_rate, delivered_rate, acked_rate, dead_letter_queue, dead_letters } = stats;
     let stats = v1::QueueStats {
@@ -107,7 +109,7 @@ pub async fn list_items(
     shard.ready_to_read(request.consistency).await?;
     let (tables, group) = (shard.tables(), shard.group_id());
     let page = read::items(&tables, group, at.uid, &name, place, after.as_deref(), (size, PAGE_BYTES));
-    let Some((views, last)) = page.map_err(broken)? else { return Err(Refusal::QueueNotFound.into()) };
+    let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
     let is_full = views.len() >= size || views.iter().map(ItemView::page_bytes).sum::<usize>() >= PAGE_BYTES;
     let next_page_token = last.filter(|_| is_full).map(|last| token(&last)).unwrap_or_default();
     let items = views.into_iter().map(items::queue_item).collect::<Result<_, _>>();

@@ -9,6 +9,7 @@ use conclave_proto::v1::queue_service_server::QueueService;
 use conclave_proto::v1::server_frame::Body;
 use conclave_room::operation::DeleteQueue;
 use conclave_room::{Operation, Outcome, Receiver};
+use conclave_room_wire::results;
 use conclave_types::Revision;
 use futures::{Stream, StreamExt};
 use tokio::sync::Notify;
@@ -21,7 +22,7 @@ use crate::faults::Fault;
 use crate::feed::{self, FeedPlace, Subject};
 use crate::hub::Listener;
 use crate::reads::{self, InRoom};
-use crate::{admit, convert, receive, scope};
+use crate::{admit, receive, scope};
 
 #[tonic::async_trait]
 impl QueueService for PublicApi {
@@ -75,7 +76,7 @@ impl QueueService for PublicApi {
         let operation = queues::ack_deliveries(uid, queue, request)?;
         match propose(&shard, &leading, &claims, &request_id, operation).await? {
             Outcome::Settled { results, revision } => {
-                let results = convert::delivery_results(results);
+                let results = results::delivery_results(results);
                 Ok(Response::new(v1::AckDeliveriesResponse { results, revision: revision.0 }))
             }
             other => Ok(other_outcome("ack_deliveries", &other)?),
@@ -94,7 +95,7 @@ impl QueueService for PublicApi {
         let operation = queues::nack_deliveries(uid, queue, request)?;
         match propose(&shard, &leading, &claims, &request_id, operation).await? {
             Outcome::Settled { results, revision } => {
-                let results = convert::delivery_results(results);
+                let results = results::delivery_results(results);
                 Ok(Response::new(v1::NackDeliveriesResponse { results, revision: revision.0 }))
             }
             other => Ok(other_outcome("nack_deliveries", &other)?),
@@ -113,7 +114,7 @@ impl QueueService for PublicApi {
         let operation = queues::extend_leases(uid, queue, request)?;
         match propose(&shard, &leading, &claims, &request_id, operation).await? {
             Outcome::Settled { results, revision } => {
-                let results = convert::delivery_results(results);
+                let results = results::delivery_results(results);
                 Ok(Response::new(v1::ExtendLeasesResponse { results, revision: revision.0 }))
             }
             other => Ok(other_outcome("extend_leases", &other)?),
@@ -208,7 +209,7 @@ impl QueueService for PublicApi {
         let operation = queues::cancel_items(uid, queue, request)?;
         match propose(&shard, &leading, &claims, &request_id, operation).await? {
             Outcome::ItemsCancelled { results, revision } => {
-                let results = convert::cancel_results(results);
+                let results = results::cancel_results(results);
                 Ok(Response::new(v1::CancelItemsResponse { results, revision: revision.0 }))
             }
             other => Ok(other_outcome("cancel_items", &other)?),
@@ -234,7 +235,7 @@ impl QueueService for PublicApi {
         to.iter().try_for_each(|to| scope::queue_send(&claims, to))?;
         let operation = queues::move_items(uid, queue, to, &request)?;
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
-            Outcome::ItemsMoved { moved, left, revision } => Ok(Response::new(convert::moved(moved, left, revision))),
+            Outcome::ItemsMoved { moved, left, revision } => Ok(Response::new(results::moved(moved, left, revision))),
             other => Ok(other_outcome("move_items", &other)?),
         }
     }
@@ -250,7 +251,7 @@ impl QueueService for PublicApi {
         let operation = queues::purge_items(uid, queue, &request)?;
         match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
             Outcome::ItemsPurged { purged, left, revision } => {
-                Ok(Response::new(convert::purged(purged, left, revision)))
+                Ok(Response::new(results::purged(purged, left, revision)))
             }
             other => Ok(other_outcome("purge_items", &other)?),
         }

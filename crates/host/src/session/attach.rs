@@ -11,6 +11,7 @@ use conclave_proto::resource::{QueuePath, RoomPath};
 use conclave_proto::v1;
 use conclave_room::operation::AttachSession;
 use conclave_room::{Command, Operation, Origin, Outcome, Refusal};
+use conclave_room_wire::refusal::refused;
 use conclave_types::{AttachmentNumber, QueueName, RoomName, RoomUid, Sequence, SessionId};
 
 use crate::faults::{self, Fault};
@@ -107,7 +108,7 @@ async fn resume(
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),
         Outcome::SessionUnknown => Ok((secrets.next_session(token.session)?, AttachmentNumber(1), false)),
         Outcome::Refused(Refusal::SessionForeign) => Err(Fault::resume_token_invalid()),
-        Outcome::Refused(refusal) => Err(refusal.into()),
+        Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::other_outcome("attach", &other)),
     }
 }

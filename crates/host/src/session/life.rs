@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use conclave_room::Refusal;
+use conclave_room_wire::refusal::refused;
 use conclave_types::RoomName;
 use tokio::sync::watch;
 
@@ -35,7 +36,7 @@ impl Life {
         }
         match *self.ended.borrow() {
             Some(EndReason::RoomDeleted) => faults::room_not_found(&self.room_name),
-            Some(EndReason::Superseded) | None => Refusal::Superseded.into(),
+            Some(EndReason::Superseded) | None => refused(Refusal::Superseded),
         }
     }
 

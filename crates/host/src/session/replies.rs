@@ -8,6 +8,8 @@ use std::task::{Poll, ready};
 use conclave_proto::v1;
 use conclave_proto::v1::server_frame::Body;
 use conclave_room::{Outcome, Refusal};
+use conclave_room_wire::refusal::refused;
+use conclave_room_wire::results;
 use conclave_types::{QueueName, Revision, Sequence};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
@@ -16,9 +18,9 @@ use super::subscriptions::Opened;
 use crate::documents::Pushing;
 use crate::faults::{self, Fault};
 use crate::proposer::{Outcomes, Unproposed};
+use crate::reads;
 use crate::reads::InRoom;
 use crate::shard::Shard;
-use crate::{convert, reads};
 
 /// What a durable frame asked for, to shape its reply.
 #[derive(Debug)]
@@ -162,15 +164,15 @@ pub fn reply(shard: &Shard, at: &InRoom, kind: Durable, outcome: Outcome) -> Res
             Body::SendItems(v1::SendItemsResponse { first_item, revision: revision.0, duplicates })
         }
         (Durable::AckDeliveries, Outcome::Settled { results, revision }) => {
-            let results = convert::delivery_results(results);
+            let results = results::delivery_results(results);
             Body::AckDeliveries(v1::AckDeliveriesResponse { results, revision: revision.0 })
         }
         (Durable::NackDeliveries, Outcome::Settled { results, revision }) => {
-            let results = convert::delivery_results(results);
+            let results = results::delivery_results(results);
             Body::NackDeliveries(v1::NackDeliveriesResponse { results, revision: revision.0 })
         }
         (Durable::ExtendLeases, Outcome::Settled { results, revision }) => {
-            let results = convert::delivery_results(results);
+            let results = results::delivery_results(results);
             Body::ExtendLeases(v1::ExtendLeasesResponse { results, revision: revision.0 })
         }
         (Durable::CreateQueue(name), Outcome::QueueConfigured { revision }) => {
@@ -185,14 +187,14 @@ pub fn reply(shard: &Shard, at: &InRoom, kind: Durable, outcome: Outcome) -> Res
             Body::DeleteQueue(v1::DeleteQueueResponse { revision: revision.0 })
         }
         (Durable::CancelItems, Outcome::ItemsCancelled { results, revision }) => {
-            let results = convert::cancel_results(results);
+            let results = results::cancel_results(results);
             Body::CancelItems(v1::CancelItemsResponse { results, revision: revision.0 })
         }
         (Durable::MoveItems, Outcome::ItemsMoved { moved, left, revision }) => {
-            Body::MoveItems(convert::moved(moved, left, revision))
+            Body::MoveItems(results::moved(moved, left, revision))
         }
         (Durable::PurgeItems, Outcome::ItemsPurged { purged, left, revision }) => {
-            Body::PurgeItems(convert::purged(purged, left, revision))
+            Body::PurgeItems(results::purged(purged, left, revision))
         }
         (Durable::PostMessage, Outcome::Posted { revision: Revision(revision) }) => {
             Body::PostMessage(v1::PostMessageResponse { revision, lane: v1::Lane::Durable.into() })
@@ -210,9 +212,9 @@ pub fn reply(shard: &Shard, at: &InRoom, kind: Durable, outcome: Outcome) -> Res
 fn not_done(outcome: Outcome) -> Result<Result<Body, Fault>, Fault> {
     match outcome {
         Outcome::Refused(refusal @ (Refusal::Superseded | Refusal::SessionForeign | Refusal::SessionExpired)) => {
-            Err(refusal.into())
+            Err(refused(refusal))
         }
-        Outcome::Refused(refusal) => Ok(Err(refusal.into())),
+        Outcome::Refused(refusal) => Ok(Err(refused(refusal))),
         other => Err(faults::other_outcome("session", &other)),
     }
 }

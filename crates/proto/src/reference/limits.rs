@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use conclave_room::MAX_QUEUES_PER_ROOM;
 use conclave_types::limits::*;
 
 use super::{head, row};

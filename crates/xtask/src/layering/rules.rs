@@ -11,7 +11,7 @@ pub const FORBIDDEN_IN_PURE: [&str; 9] =
 pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run under simulated time and network, where threads of a C++ library cannot follow.
-pub const SIMULATED: [&str; 21] = [
+pub const SIMULATED: [&str; 22] = [
     "conclave-types",
     "conclave-network",
     "conclave-faults",
@@ -20,6 +20,7 @@ pub const SIMULATED: [&str; 21] = [
     "conclave-document",
     "conclave-placement",
     "conclave-proto",
+    "conclave-room-wire",
     "conclave-storage",
     "conclave-raft",
     "conclave-transport",
@@ -35,8 +36,14 @@ pub const SIMULATED: [&str; 21] = [
     "conclave-simulation",
 ];
 
+/// The room state machine. The log's codec depends on it.
+pub const STATE_MACHINE: &str = "conclave-room";
+
+/// Crates that link neither the state machine nor the log's codec, so that a change there does not rebuild them.
+pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gateway"];
+
 /// Which of our crates each crate may use. From the inside out; a crate that is not here may not exist.
-pub const EDGES: [(&str, &[&str]); 21] = [
+pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -47,7 +54,8 @@ pub const EDGES: [(&str, &[&str]); 21] = [
     ("conclave-placement", &["conclave-types"]),
     ("conclave-storage", &["conclave-types"]),
     ("conclave-storage-rocksdb", &["conclave-storage", "conclave-types", "conclave-faults"]),
-    ("conclave-proto", &["conclave-types", "conclave-room"]),
+    ("conclave-proto", &["conclave-types"]),
+    ("conclave-room-wire", &["conclave-types", "conclave-room", "conclave-proto"]),
     ("conclave-auth", &["conclave-types", "conclave-proto"]),
     ("conclave-y-protocols", &["conclave-types", "conclave-document", "conclave-proto"]),
     ("conclave-raft", &["conclave-types", "conclave-faults", "conclave-storage", "conclave-proto"]),
@@ -71,6 +79,7 @@ pub const EDGES: [(&str, &[&str]); 21] = [
             "conclave-types",
             "conclave-faults",
             "conclave-room",
+            "conclave-room-wire",
             "conclave-document",
             "conclave-network",
             "conclave-placement",

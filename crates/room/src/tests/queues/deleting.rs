@@ -1,9 +1,10 @@
+use conclave_types::limits::MAX_QUEUES_PER_ROOM;
 use conclave_types::{QueueName, Revision};
 
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::queue::MAX_DELETED_QUEUES;
-use crate::{ChangeKind, DeliveryResult, Effect, MAX_QUEUES_PER_ROOM, Outcome, Refusal, SettingsPatch, read};
+use crate::{ChangeKind, DeliveryResult, Effect, Outcome, Refusal, SettingsPatch, read};
 
 fn deleted(revision: u64) -> Outcome {
     Outcome::QueueDeleted { revision: Revision(revision) }

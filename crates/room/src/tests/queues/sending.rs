@@ -104,7 +104,7 @@ fn a_room_that_is_gone_has_no_queues() {
 fn a_room_holds_a_bounded_number_of_queues() {
     let mut shard = Shard::with_room();
     let named = |index: u32| on(&format!("q{index:05}"), send(&["a"]));
-    for first in (0..crate::MAX_QUEUES_PER_ROOM).step_by(250) {
+    for first in (0..conclave_types::limits::MAX_QUEUES_PER_ROOM).step_by(250) {
         shard.entry((first..first + 250).map(|index| named(index).into()).collect());
     }
     let full = Outcome::Refused(Refusal::QueueLimit);

@@ -12,21 +12,18 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bytes::Bytes;
+use conclave_proto::wire::{Fields, Malformed, Value};
 use conclave_room::operation::{
     AckDeliveries, AttachSession, CreateRoom, DeleteRoom, LeaseItems, SendItems, SendRun, UpdateRoom,
 };
 use conclave_room::{Advance, Command, MessageRetention, Operation, Receiver, Stamp};
-use conclave_types::limits::SLOTS;
 use conclave_types::{
     AttachmentNumber, DeliveryId, DocumentPath, FeatureLevel, NameError, ParticipantName, ProjectId, QueueName,
-    RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,
+    RoomUid, Sequence, SessionId, Timestamp,
 };
 
-use super::{DecodeBatchError, level_of, schema_of};
-use crate::wire::{Fields, Malformed, Value};
+use super::{DecodeBatchError, Decoded, level_of, rare, room_uid, schema_of, slot, unknown};
 use again::Before;
-
-type Decoded<T> = Result<T, DecodeBatchError>;
 
 pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
     let mut decoder = Decoder {
@@ -105,25 +102,15 @@ impl Decoder<'_> {
             15 => self.lease_items(body),
             16 => self.ack_deliveries(body),
             17 => advance(body),
-            18 => self.create_document(body),
             19 => self.push_update(body),
-            20 => self.rename_document(body),
-            21 => self.delete_document(body),
             22 => self.post_message(body),
             23 => self.nack_deliveries(body),
             24 => self.extend_leases(body),
             25 => self.configure_queue(body),
-            26 => self.cancel_items(body),
-            27 => self.move_items(body),
-            28 => self.purge_items(body),
             29 => self.send_again(body),
             30 => self.push_again(body),
-            31 => self.create_version(body),
-            32 => self.delete_version(body),
-            33 => self.delete_queue(body),
             34 => self.send_run(body),
-            35 => self.record_stream_event(body),
-            _ => Err(unknown("Command", kind)),
+            _ => rare::decode(kind, body),
         }
     }
 
@@ -416,14 +403,7 @@ struct RoomFields {
 
 impl RoomFields {
     fn uid(self) -> Decoded<RoomUid> {
-        Ok(RoomUid { slot: slot(self.slot)?, number: RoomNumber(self.number) })
-    }
-}
-
-fn slot(number: u64) -> Decoded<Slot> {
-    match u16::try_from(number) {
-        Ok(number) if number < SLOTS => Ok(Slot(number)),
-        _ => Err(Malformed("a slot is out of range").into()),
+        room_uid(self.slot, self.number)
     }
 }
 
@@ -434,8 +414,4 @@ fn session_id(value: Value<'_>) -> Decoded<SessionId> {
 
 fn u32_of(value: Value<'_>) -> Decoded<u32> {
     Ok(u32::try_from(value.uint()?).map_err(|_| Malformed("a number is over 32 bits"))?)
-}
-
-fn unknown(message: &'static str, field: u32) -> DecodeBatchError {
-    DecodeBatchError::UnknownField { message, field }
 }

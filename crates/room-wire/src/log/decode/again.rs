@@ -1,13 +1,13 @@
 //! Commands that repeat what one before them in the entry says.
 
 use bytes::Bytes;
+use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 use conclave_types::{Sequence, UpdateClocks};
 
 use super::documents::{added_clocks, required_clocks};
 use super::{Decoded, Decoder, unknown};
-use crate::wire::{Fields, Malformed};
 
 /// Indices of the last commands of each kind that a later one may refer to.
 #[derive(Default)]

@@ -1,18 +1,20 @@
 //! The payload of a log entry: a time stamp and commands, as `proto/conclave/internal/v1/log.proto` writes them.
 //!
-//! This is the hot path of every write, on the leader and on every follower, so it is written by hand: [`encode_batch`]
-//! copies each payload once, [`decode_batch`] not at all. Names are written once for what a session does again and again,
-//! which is a third of an entry of small sends. The generated types of `log.proto` describe the same bytes and
-//! the tests hold the two against each other.
+//! Frequent operations are the hot path of every write, on the leader and on every follower, so their codec is written by
+//! hand: [`encode_batch`] copies each payload once, [`decode_batch`] not at all. Names that a session repeats are written
+//! once, which saves a third of an entry of small sends. The tests compare it with the generated types of `log.proto`.
+//!
+//! [Rare operations](rare) use those generated types.
 
 use bytes::Bytes;
+use conclave_proto::wire::Malformed;
 use conclave_room::{Command, Stamp};
-use conclave_types::{FeatureLevel, NameError};
-
-use crate::wire::Malformed;
+use conclave_types::limits::SLOTS;
+use conclave_types::{FeatureLevel, NameError, RoomNumber, RoomUid, Slot};
 
 mod decode;
 mod encode;
+mod rare;
 
 /// The schema of entries of the first feature level. Those before it were never in a release.
 const FIRST_SCHEMA: u32 = 7;
@@ -43,6 +45,8 @@ pub enum DecodeBatchError {
     Name(#[from] NameError),
 }
 
+type Decoded<T> = Result<T, DecodeBatchError>;
+
 /// Encodes what one log entry proposes.
 pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
     /// Schema, time, and the names of a first command.
@@ -56,6 +60,21 @@ pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
 /// Decodes what [`encode_batch`] wrote. Payloads of the commands are slices of `entry` and keep all of it alive.
 pub fn decode_batch(entry: Bytes) -> Result<(Stamp, Vec<Command>), DecodeBatchError> {
     decode::batch(&entry)
+}
+
+fn room_uid(slot_number: impl Into<u64>, room: u64) -> Decoded<RoomUid> {
+    Ok(RoomUid { slot: slot(slot_number.into())?, number: RoomNumber(room) })
+}
+
+fn slot(number: u64) -> Decoded<Slot> {
+    match u16::try_from(number) {
+        Ok(number) if number < SLOTS => Ok(Slot(number)),
+        _ => Err(Malformed("a slot is out of range").into()),
+    }
+}
+
+fn unknown(message: &'static str, field: u32) -> DecodeBatchError {
+    DecodeBatchError::UnknownField { message, field }
 }
 
 #[cfg(test)]

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_room::operation::{
-    AckDeliveries, AttachSession, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteRoom, DeleteVersion,
-    ExtendLeases, LeaseItems, NackDeliveries, PostMessage, PushUpdate, RenameDocument, SendItems, SendRun, UpdateRoom,
+    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, ExtendLeases, LeaseItems, NackDeliveries, PostMessage,
+    PushUpdate, SendItems, SendRun, UpdateRoom,
 };
 use conclave_room::{Advance, Command, MessageRetention, Operation, Origin, Receiver, Stamp};
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid, UpdateClocks};
 use prost::encoding::{encode_varint, encoded_len_varint};
 
-use super::schema_of;
+use super::{rare, schema_of};
 use again::Before;
 
 pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
@@ -155,18 +155,9 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
             bytes(out, 3, queue.as_bytes());
             deliveries.iter().for_each(|delivery| acked(out, *delivery));
         }),
-        Operation::NackDeliveries(_)
-        | Operation::ExtendLeases(_)
-        | Operation::RecordStreamEvent(_)
-        | Operation::ConfigureQueue(_)
-        | Operation::DeleteQueue(_)
-        | Operation::CancelItems(_)
-        | Operation::MoveItems(_)
-        | Operation::PurgeItems(_) => queues::operation(out, operation, expected),
-        Operation::CreateDocument(CreateDocument { room: uid, path }) => nested(out, 18, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, path.as_bytes());
-        }),
+        Operation::NackDeliveries(_) | Operation::ExtendLeases(_) | Operation::ConfigureQueue(_) => {
+            queues::operation(out, operation, expected)
+        }
         Operation::PushUpdate(PushUpdate { room: uid, path, create, author, clocks: known, update }) => {
             nested(out, 19, expected, |out| {
                 room(out, *uid);
@@ -177,35 +168,13 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 bytes(out, 9, update);
             });
         }
-        Operation::RenameDocument(RenameDocument { room: uid, from, to }) => nested(out, 20, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, from.as_bytes());
-            bytes(out, 4, to.as_bytes());
-        }),
-        Operation::DeleteDocument(DeleteDocument { room: uid, path }) => nested(out, 21, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, path.as_bytes());
-        }),
-        Operation::CreateVersion(CreateVersion { room: uid, path, label, automatic, bytes: size }) => {
-            nested(out, 31, expected, |out| {
-                room(out, *uid);
-                bytes(out, 3, path.as_bytes());
-                bytes(out, 4, label.as_bytes());
-                flag(out, 5, *automatic);
-                uint(out, 6, *size);
-            })
-        }
-        Operation::DeleteVersion(DeleteVersion { room: uid, path, version }) => nested(out, 32, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, path.as_bytes());
-            uint(out, 4, version.0);
-        }),
         Operation::PostMessage(PostMessage { room: uid, sender, message }) => nested(out, 22, expected, |out| {
             room(out, *uid);
             bytes(out, 3, sender.as_bytes());
             bytes(out, 4, message);
         }),
         Operation::Advance(Advance { limit }) => nested(out, 17, 0, |out| uint(out, 1, u64::from(*limit))),
+        rare::any_operation!() => rare::encode(out, operation),
     }
 }
 

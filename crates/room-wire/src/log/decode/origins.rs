@@ -1,12 +1,12 @@
 //! Who proposed a command.
 
 use bytes::Bytes;
+use conclave_proto::wire::Fields;
 use conclave_room::{Origin, SessionFrame};
 use conclave_types::{AttachmentNumber, Sequence};
 
 use super::{Decoded, Decoder, RoomFields, session_id, unknown};
 use crate::log::DecodeBatchError;
-use crate::wire::Fields;
 
 impl Decoder<'_> {
     pub(super) fn origin(&mut self, kind: u32, body: &[u8]) -> Decoded<Origin> {

@@ -1,15 +1,11 @@
 //! What queues do beside sending, leasing and acknowledging.
 
-use conclave_room::operation::{
-    CancelItems, ConfigureQueue, DeleteQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, RecordStreamEvent,
-};
-use conclave_room::{
-    Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, Receiver, SettingsPatch, StreamEvent,
-};
+use conclave_proto::wire::{Fields, Malformed};
+use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
+use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, Receiver, SettingsPatch};
 use conclave_types::Timestamp;
 
 use super::{Decoded, Decoder, RoomFields, acked, u32_of, unknown};
-use crate::wire::{Fields, Malformed};
 
 impl Decoder<'_> {
     /// With the index of the item.
@@ -80,36 +76,6 @@ impl Decoder<'_> {
         Ok(Operation::ExtendLeases(ExtendLeases { room: room.uid()?, queue: self.queue(queue)?, deliveries, lease_ms }))
     }
 
-    pub(super) fn record_stream_event(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue) = (RoomFields::default(), "");
-        let (mut consumer, mut participant, mut event) = ("", "", 0);
-        for field in Fields::of(body) {
-            match field? {
-                (1, value) => room.slot = value.uint()?,
-                (2, value) => room.number = value.uint()?,
-                (3, value) => queue = value.text()?,
-                (4, value) => consumer = value.text()?,
-                (5, value) => participant = value.text()?,
-                (6, value) => event = value.uint()?,
-                (number, _) => return Err(unknown("RecordStreamEventOperation", number)),
-            }
-        }
-        let event = match event {
-            1 => StreamEvent::Started,
-            2 => StreamEvent::Resumed,
-            3 => StreamEvent::Disconnected,
-            _ => return Err(Malformed("unknown stream event").into()),
-        };
-        let (room, queue, consumer) = (room.uid()?, self.queue(queue)?, consumer.to_owned());
-        Ok(Operation::RecordStreamEvent(RecordStreamEvent {
-            room,
-            queue,
-            consumer,
-            participant: self.participant(participant)?,
-            event,
-        }))
-    }
-
     pub(super) fn configure_queue(&mut self, body: &[u8]) -> Decoded<Operation> {
         let (mut room, mut queue, mut create) = (RoomFields::default(), "", false);
         let mut settings = SettingsPatch::default();
@@ -141,63 +107,6 @@ impl Decoder<'_> {
         }
         let how = if create { Configure::Create } else { Configure::Update };
         Ok(Operation::ConfigureQueue(ConfigureQueue { room: room.uid()?, queue: self.queue(queue)?, how, settings }))
-    }
-
-    pub(super) fn delete_queue(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue) = (RoomFields::default(), "");
-        for field in Fields::of(body) {
-            match field? {
-                (1, value) => room.slot = value.uint()?,
-                (2, value) => room.number = value.uint()?,
-                (3, value) => queue = value.text()?,
-                (number, _) => return Err(unknown("DeleteQueueOperation", number)),
-            }
-        }
-        Ok(Operation::DeleteQueue(DeleteQueue { room: room.uid()?, queue: self.queue(queue)? }))
-    }
-
-    pub(super) fn cancel_items(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut items) = (RoomFields::default(), "", Vec::new());
-        for field in Fields::of(body) {
-            match field? {
-                (1, value) => room.slot = value.uint()?,
-                (2, value) => room.number = value.uint()?,
-                (3, value) => queue = value.text()?,
-                (4, value) => items = value.packed()?.collect::<Result<_, _>>()?,
-                (number, _) => return Err(unknown("CancelItemsOperation", number)),
-            }
-        }
-        Ok(Operation::CancelItems(CancelItems { room: room.uid()?, queue: self.queue(queue)?, items }))
-    }
-
-    pub(super) fn move_items(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut to, mut max_items) = (RoomFields::default(), "", "", 0);
-        for field in Fields::of(body) {
-            match field? {
-                (1, value) => room.slot = value.uint()?,
-                (2, value) => room.number = value.uint()?,
-                (3, value) => queue = value.text()?,
-                (4, value) => to = value.text()?,
-                (5, value) => max_items = u32_of(value)?,
-                (number, _) => return Err(unknown("MoveItemsOperation", number)),
-            }
-        }
-        let to = if to.is_empty() { None } else { Some(to.parse()?) };
-        Ok(Operation::MoveItems(MoveItems { room: room.uid()?, queue: self.queue(queue)?, to, max_items }))
-    }
-
-    pub(super) fn purge_items(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut max_items) = (RoomFields::default(), "", 0);
-        for field in Fields::of(body) {
-            match field? {
-                (1, value) => room.slot = value.uint()?,
-                (2, value) => room.number = value.uint()?,
-                (3, value) => queue = value.text()?,
-                (4, value) => max_items = u32_of(value)?,
-                (number, _) => return Err(unknown("PurgeItemsOperation", number)),
-            }
-        }
-        Ok(Operation::PurgeItems(PurgeItems { room: room.uid()?, queue: self.queue(queue)?, max_items }))
     }
 }
 

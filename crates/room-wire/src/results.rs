@@ -1,4 +1,4 @@
-//! Domain values in the form the public API gives them.
+//! Converts the results of writes for the public API.
 
 use conclave_proto::v1;
 use conclave_proto::v1::ack_deliveries_response::Result as AckResult;

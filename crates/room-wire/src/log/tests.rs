@@ -2,6 +2,7 @@
 
 mod strategies;
 
+use conclave_proto::internal::v1 as wire;
 use conclave_room::operation::{
     CreateDocument, CreateVersion, DeleteDocument, DeleteQueue, DeleteVersion, NackDeliveries, PostMessage, PushUpdate,
     RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
@@ -17,7 +18,6 @@ use prost::Message;
 use strategies::commands;
 
 use super::*;
-use crate::internal::v1 as wire;
 
 proptest! {
     #[test]
@@ -361,15 +361,22 @@ fn an_unknown_operation_or_field_is_refused_not_skipped() {
         entry.extend(command);
         decode_batch(entry.into())
     };
-    // Operations 6 and 36, and an advance with a field 2.
+    // Operations 6 and 2047, and an advance with a field 2.
     assert_eq!(command_with(&[0x32, 0x00]), Err(DecodeBatchError::UnknownField { message: "Command", field: 6 }));
     assert_eq!(
-        command_with(&[0xa2, 0x02, 0x00]),
-        Err(DecodeBatchError::UnknownField { message: "Command", field: 36 })
+        command_with(&[0xfa, 0x7f, 0x00]),
+        Err(DecodeBatchError::UnknownField { message: "Command", field: 2047 })
     );
     assert_eq!(
         command_with(&[0x8a, 0x01, 0x02, 0x10, 0x01]),
         Err(DecodeBatchError::UnknownField { message: "AdvanceOperation", field: 2 })
     );
+    // A deletion of the queue "q" with a field 4, and with its name twice.
+    assert_eq!(
+        command_with(&[0x8a, 0x02, 0x05, 0x1a, 0x01, b'q', 0x20, 0x01]),
+        Err(DecodeBatchError::UnknownField { message: "DeleteQueueOperation", field: 4 })
+    );
+    let twice = command_with(&[0x8a, 0x02, 0x06, 0x1a, 0x01, b'q', 0x1a, 0x01, b'r']);
+    assert!(matches!(twice, Err(DecodeBatchError::Malformed(_))), "{twice:?}");
     assert_eq!(command_with(&[]), Err(DecodeBatchError::Missing { message: "Command", field: "operation" }));
 }

@@ -1,11 +1,7 @@
 //! What queues do beside sending, leasing and acknowledging.
 
-use conclave_room::operation::{
-    CancelItems, ConfigureQueue, DeleteQueue, ExtendLeases, MoveItems, NackDeliveries, PurgeItems, RecordStreamEvent,
-};
-use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch, StreamEvent};
-
-use prost::encoding::encode_varint;
+use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
+use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch};
 
 use super::{acked, bytes, element, flag, nested, optional_uint, room, uint};
 
@@ -53,20 +49,6 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 uint(out, 5, *lease_ms);
             })
         }
-        Operation::RecordStreamEvent(RecordStreamEvent { room: uid, queue, consumer, participant, event }) => {
-            nested(out, 35, expected, |out| {
-                room(out, *uid);
-                bytes(out, 3, queue.as_bytes());
-                bytes(out, 4, consumer.as_bytes());
-                bytes(out, 5, participant.as_bytes());
-                let number = match event {
-                    StreamEvent::Started => 1,
-                    StreamEvent::Resumed => 2,
-                    StreamEvent::Disconnected => 3,
-                };
-                uint(out, 6, number);
-            })
-        }
         Operation::ConfigureQueue(ConfigureQueue { room: uid, queue, how, settings }) => {
             nested(out, 25, expected, |out| {
                 room(out, *uid);
@@ -75,28 +57,6 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 patch(out, settings);
             })
         }
-        Operation::DeleteQueue(DeleteQueue { room: uid, queue }) => nested(out, 33, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-        }),
-        Operation::CancelItems(CancelItems { room: uid, queue, items }) => nested(out, 26, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-            if !items.is_empty() {
-                nested(out, 4, items.len() * 3, |out| items.iter().for_each(|item| encode_varint(*item, out)));
-            }
-        }),
-        Operation::MoveItems(MoveItems { room: uid, queue, to, max_items }) => nested(out, 27, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-            to.iter().for_each(|to| bytes(out, 4, to.as_bytes()));
-            uint(out, 5, u64::from(*max_items));
-        }),
-        Operation::PurgeItems(PurgeItems { room: uid, queue, max_items }) => nested(out, 28, expected, |out| {
-            room(out, *uid);
-            bytes(out, 3, queue.as_bytes());
-            uint(out, 4, u64::from(*max_items));
-        }),
         _ => unreachable!("only operations of this module come here"),
     }
 }

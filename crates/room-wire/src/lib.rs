@@ -1,0 +1,12 @@
+//! Converts between the types of `conclave-room` and their form in log entries and in the public API.
+//!
+//! Only hosts link this crate, so clients and gateways do not depend on the state machine. It must not know sockets,
+//! storage or what a command does.
+//!
+//! Start with [`log`], the payload of a log entry.
+
+pub mod log;
+
+pub mod items;
+pub mod refusal;
+pub mod results;

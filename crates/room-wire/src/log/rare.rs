@@ -1,0 +1,281 @@
+//! Rare operations: each is encoded as its generated message of `log.proto`.
+//!
+//! Generated code skips fields that it does not know, and a replica that skipped one would diverge. So the decoder
+//! refuses a message whose fields do not account for all its bytes.
+
+use conclave_proto::internal::v1 as wire;
+use conclave_proto::wire::{Fields, Malformed};
+use conclave_room::operation::{
+    CancelItems, CreateDocument, CreateVersion, DeleteDocument, DeleteQueue, DeleteVersion, MoveItems, PurgeItems,
+    RecordStreamEvent, RenameDocument,
+};
+use conclave_room::{Operation, StreamEvent};
+use conclave_types::Revision;
+use prost::Message;
+
+use super::{Decoded, room_uid, unknown};
+
+/// Conversion between an operation and its message.
+trait Rare: Sized {
+    type Message: Message + Default;
+
+    fn to_message(&self) -> Self::Message;
+
+    fn from_message(message: Self::Message) -> Decoded<Self>;
+}
+
+macro_rules! rare_operations {
+    ($($field:literal => $name:ident,)*) => {
+        /// A pattern for all rare operations. With it, the compiler finds an operation that has no codec.
+        macro_rules! any_operation {
+            () => { $(Operation::$name(_))|* };
+        }
+        pub(super) use any_operation;
+
+        pub(super) fn encode(out: &mut Vec<u8>, operation: &Operation) {
+            match operation {
+                $(Operation::$name(operation) => prost::encoding::message::encode($field, &operation.to_message(), out),)*
+                _ => unreachable!("the caller matched `any_operation`"),
+            }
+        }
+
+        pub(super) fn decode(field: u32, body: &[u8]) -> Decoded<Operation> {
+            match field {
+                $($field => $name::from_message(strictly(concat!(stringify!($name), "Operation"), body)?).map(Into::into),)*
+                _ => Err(unknown("Command", field)),
+            }
+        }
+    };
+}
+
+// By their field numbers in `Command`.
+rare_operations! {
+    18 => CreateDocument,
+    20 => RenameDocument,
+    21 => DeleteDocument,
+    26 => CancelItems,
+    27 => MoveItems,
+    28 => PurgeItems,
+    31 => CreateVersion,
+    32 => DeleteVersion,
+    33 => DeleteQueue,
+    35 => RecordStreamEvent,
+}
+
+/// Decodes a message, and refuses it if it has an unknown field at any depth.
+fn strictly<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
+    let message = M::decode(body).map_err(|_| Malformed("an operation is not the message of its field"))?;
+    if message.encoded_len() == body.len() {
+        return Ok(message);
+    }
+    let known = message.encode_to_vec();
+    let is_known = |number: u32| Fields::of(&known).flatten().any(|(known, _)| known == number);
+    match Fields::of(body).flatten().find(|(number, _)| !is_known(*number)) {
+        Some((number, _)) => Err(unknown(name, number)),
+        None => Err(Malformed("an operation has bytes that belong to none of its fields").into()),
+    }
+}
+
+impl Rare for CreateDocument {
+    type Message = wire::CreateDocumentOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message { slot: self.room.slot.0.into(), room: self.room.number.0, document: self.path.to_string() }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(CreateDocument { room: room_uid(message.slot, message.room)?, path: message.document.parse()? })
+    }
+}
+
+impl Rare for RenameDocument {
+    type Message = wire::RenameDocumentOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            from: self.from.to_string(),
+            to: self.to.to_string(),
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(RenameDocument {
+            room: room_uid(message.slot, message.room)?,
+            from: message.from.parse()?,
+            to: message.to.parse()?,
+        })
+    }
+}
+
+impl Rare for DeleteDocument {
+    type Message = wire::DeleteDocumentOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message { slot: self.room.slot.0.into(), room: self.room.number.0, document: self.path.to_string() }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(DeleteDocument { room: room_uid(message.slot, message.room)?, path: message.document.parse()? })
+    }
+}
+
+impl Rare for CancelItems {
+    type Message = wire::CancelItemsOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            queue: self.queue.to_string(),
+            items: self.items.clone(),
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(CancelItems {
+            room: room_uid(message.slot, message.room)?,
+            queue: message.queue.parse()?,
+            items: message.items,
+        })
+    }
+}
+
+impl Rare for MoveItems {
+    type Message = wire::MoveItemsOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            queue: self.queue.to_string(),
+            to: self.to.as_ref().map(ToString::to_string).unwrap_or_default(),
+            max_items: self.max_items,
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(MoveItems {
+            room: room_uid(message.slot, message.room)?,
+            queue: message.queue.parse()?,
+            to: (!message.to.is_empty()).then(|| message.to.parse()).transpose()?,
+            max_items: message.max_items,
+        })
+    }
+}
+
+impl Rare for PurgeItems {
+    type Message = wire::PurgeItemsOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            queue: self.queue.to_string(),
+            max_items: self.max_items,
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(PurgeItems {
+            room: room_uid(message.slot, message.room)?,
+            queue: message.queue.parse()?,
+            max_items: message.max_items,
+        })
+    }
+}
+
+impl Rare for CreateVersion {
+    type Message = wire::CreateVersionOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            document: self.path.to_string(),
+            label: self.label.clone(),
+            automatic: self.automatic,
+            bytes: self.bytes,
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(CreateVersion {
+            room: room_uid(message.slot, message.room)?,
+            path: message.document.parse()?,
+            label: message.label,
+            automatic: message.automatic,
+            bytes: message.bytes,
+        })
+    }
+}
+
+impl Rare for DeleteVersion {
+    type Message = wire::DeleteVersionOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            document: self.path.to_string(),
+            version: self.version.0,
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(DeleteVersion {
+            room: room_uid(message.slot, message.room)?,
+            path: message.document.parse()?,
+            version: Revision(message.version),
+        })
+    }
+}
+
+impl Rare for DeleteQueue {
+    type Message = wire::DeleteQueueOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message { slot: self.room.slot.0.into(), room: self.room.number.0, queue: self.queue.to_string() }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(DeleteQueue { room: room_uid(message.slot, message.room)?, queue: message.queue.parse()? })
+    }
+}
+
+impl Rare for RecordStreamEvent {
+    type Message = wire::RecordStreamEventOperation;
+
+    fn to_message(&self) -> Self::Message {
+        let event = match self.event {
+            StreamEvent::Started => 1,
+            StreamEvent::Resumed => 2,
+            StreamEvent::Disconnected => 3,
+        };
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            queue: self.queue.to_string(),
+            consumer: self.consumer.clone(),
+            participant: self.participant.to_string(),
+            event,
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        let event = match message.event {
+            1 => StreamEvent::Started,
+            2 => StreamEvent::Resumed,
+            3 => StreamEvent::Disconnected,
+            _ => return Err(Malformed("unknown stream event").into()),
+        };
+        Ok(RecordStreamEvent {
+            room: room_uid(message.slot, message.room)?,
+            queue: message.queue.parse()?,
+            consumer: message.consumer,
+            participant: message.participant.parse()?,
+            event,
+        })
+    }
+}

@@ -1,0 +1,63 @@
+//! Converts a refusal of the state machine into an error of the public API.
+
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
+use conclave_room::Refusal;
+
+/// Returns the error that a client gets for a refusal.
+pub fn refused(refusal: Refusal) -> ApiError {
+    let (reason, message) = match refusal {
+        Refusal::RoomNotFound => (ErrorReason::RoomNotFound, "the room does not exist"),
+        Refusal::RoomExists => (ErrorReason::RoomExists, "a room of this name exists"),
+        Refusal::EtagMismatch => (ErrorReason::EtagMismatch, "the etag is not the room's present one: read again"),
+        Refusal::QueueNotFound => (ErrorReason::QueueNotFound, "the queue does not exist"),
+        Refusal::QueueLimit => (ErrorReason::QueueLimit, "the room holds as many queues as it may"),
+        Refusal::QueueExists => (ErrorReason::QueueExists, "a queue of this name exists: update it instead"),
+        Refusal::QueueClosed => (ErrorReason::QueueClosed, "the queue is closed and takes no items"),
+        Refusal::QueueFull => (ErrorReason::QueueFull, "the queue holds as many items or bytes as it may"),
+        Refusal::QueueNotEmpty => (ErrorReason::QueueNotEmpty, "the queue holds items: purge it first"),
+        Refusal::SameQueue => return ApiError::field_invalid("destination", "must be another queue"),
+        Refusal::DeliveryUnknown { index } => {
+            let message = format!("deliveries[{index}] was never issued by this queue");
+            return ApiError::new(ErrorReason::DeliveryUnknown, message).with("index", index);
+        }
+        Refusal::DocumentNotFound => (ErrorReason::DocumentNotFound, "the document does not exist"),
+        Refusal::DocumentExists => return ApiError::document_exists(),
+        Refusal::DocumentLimit => return ApiError::document_limit(),
+        Refusal::VersionNotFound => (ErrorReason::VersionNotFound, "the document has no such version"),
+        Refusal::VersionLimit => {
+            (ErrorReason::VersionLimit, "the document has as many versions, or bytes of them, as it may: delete some")
+        }
+        Refusal::NeedSync => return ApiError::need_sync(),
+        Refusal::Superseded => (ErrorReason::Superseded, "a newer attachment of this session exists"),
+        Refusal::SessionExpired => {
+            (ErrorReason::SessionExpired, "the session expired with frames whose outcome is not known any more")
+        }
+        Refusal::SessionForeign => return ApiError::resume_token_invalid(),
+        Refusal::NotApplied => {
+            (ErrorReason::NotApplied, "the frame was refused before it reached the log and had no effect")
+        }
+        Refusal::RequestIdReused => {
+            return ApiError::field_invalid("request_id", "must not be used again for another request");
+        }
+    };
+    ApiError::new(reason, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_of_documents_keep_their_reasons() {
+        for (refusal, error) in [
+            (Refusal::DocumentExists, ApiError::document_exists()),
+            (Refusal::DocumentLimit, ApiError::document_limit()),
+            (Refusal::NeedSync, ApiError::need_sync()),
+        ] {
+            assert_eq!(refused(refusal), error);
+        }
+        let reason = refused(Refusal::DocumentNotFound).reason;
+        assert_eq!(reason, ApiError::document_not_found("notes/a").reason);
+    }
+}
