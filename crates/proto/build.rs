@@ -1,10 +1,16 @@
 //! Compiles every `.proto` file of the repository with protox, so that nobody needs to install a protoc.
 
+#[path = "build/methods.rs"]
+mod methods;
+#[path = "build/rules.rs"]
+mod rules;
+
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use prost_types::FileDescriptorSet;
+use protox::Compiler;
 use protox::prost::Message;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -14,42 +20,42 @@ fn main() -> Result<(), Box<dyn Error>> {
     // A directory is watched with all it holds, so a new file is picked up without a line here.
     println!("cargo::rerun-if-changed={}", root.display());
 
-    let all = compile(&root, &protos_under(&root.join("conclave"))?)?;
     let public = compile(&root, &protos_under(&root.join("conclave/v1"))?)?;
+    let services = rules::services(&public.descriptor_pool())?;
+    fs::write(out.join("methods.rs"), methods::generate(&services))?;
+    let public = public.file_descriptor_set();
     fs::write(out.join("public_with_comments.binpb"), public.encode_to_vec())?;
-    fs::write(out.join("public.binpb"), without_source_info(public).encode_to_vec())?;
+    fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
 
-    let boxed = [
-        "update_room",
-        "create_queue",
-        "update_queue",
-        "get_room",
-        "get_queue",
-        "get_queue_stats",
-        "attach_participant",
-    ];
-    let frames = boxed.into_iter().fold(tonic_prost_build::configure(), |config, body| {
-        // Or a reply to a send would be as large as the largest of all, and it is moved a dozen times.
-        config.boxed(format!(".conclave.v1.ServerFrame.body.{body}"))
-    });
-    frames
+    let boxed = methods::BOXED_REPLIES
+        .into_iter()
+        .fold(configure(), |config, body| config.boxed(format!(".conclave.v1.ServerFrame.body.{body}")));
+    boxed
+        // Test servers implement only the methods that they need. Hosts implement all, by `for_each_service!`.
+        .generate_default_stubs(true)
+        // The error model is tonic-types' own, so its helpers read and write our frames too.
+        .extern_path(".google.rpc", "::tonic_types::pb")
+        // Events are encoded once for all who receive them.
+        .extern_path(".conclave.v1.EventBatch", "crate::events::EventBatch")
+        .compile_fds(public)?;
+    let internal = compile(&root, &protos_under(&root.join("conclave/internal"))?)?;
+    configure().compile_fds(internal.file_descriptor_set())?;
+    serve_received_frames(&root, &out.join("received"))
+}
+
+fn configure() -> tonic_prost_build::Builder {
+    tonic_prost_build::configure()
         // Clients are made from a channel the caller already has; a generated `connect` would also clash with the
         // method of that name.
         .build_transport(false)
         .bytes(".")
         .btree_map(".")
         .codec_path("crate::codec::MessageCodec")
-        // The error model is tonic-types' own, so its helpers read and write our frames too.
-        .extern_path(".google.rpc", "::tonic_types::pb")
-        // Events are encoded once for all who receive them.
-        .extern_path(".conclave.v1.EventBatch", "crate::events::EventBatch")
-        .compile_fds(all)?;
-    serve_received_frames(&root, &out.join("received"))
 }
 
 /// The server of session streams once more, for frames as a host takes them (`src/received.rs`).
 fn serve_received_frames(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
-    let mut sessions = compile(root, &[root.join("conclave/v1/session_service.proto")])?;
+    let mut sessions = compile(root, &[root.join("conclave/v1/session_service.proto")])?.file_descriptor_set();
     sessions.file.retain(|file| !file.service.is_empty());
     fs::create_dir_all(out)?;
     tonic_prost_build::configure()
@@ -81,10 +87,10 @@ fn protos_under(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     Ok(found)
 }
 
-fn compile(root: &Path, files: &[PathBuf]) -> Result<FileDescriptorSet, Box<dyn Error>> {
-    let mut compiler = protox::Compiler::new([root])?;
+fn compile(root: &Path, files: &[PathBuf]) -> Result<Compiler, Box<dyn Error>> {
+    let mut compiler = Compiler::new([root])?;
     compiler.include_imports(true).include_source_info(true).open_files(files)?;
-    Ok(compiler.file_descriptor_set())
+    Ok(compiler)
 }
 
 /// What the wire depends on: comments and positions may change freely.

@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use conclave_network::{HTTP2_FRAME_BYTES, Network};
-use conclave_proto::v1::document_service_client::DocumentServiceClient;
-use conclave_proto::v1::messaging_service_client::MessagingServiceClient;
-use conclave_proto::v1::participant_service_client::ParticipantServiceClient;
-use conclave_proto::v1::queue_service_client::QueueServiceClient;
-use conclave_proto::v1::room_service_client::RoomServiceClient;
-use conclave_proto::v1::session_service_client::SessionServiceClient;
-use conclave_proto::v1::*;
+use conclave_proto::codec::MessageCodec;
+use conclave_proto::methods::Call;
+use conclave_proto::v1;
+use http::uri::PathAndQuery;
+use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request};
+use tonic::{Code, Request, Status, Streaming};
 
 use crate::{ClientError, EventStream};
 
@@ -88,118 +86,53 @@ impl Client {
         request
     }
 
-    pub(crate) fn rooms(&self) -> RoomServiceClient<Channel> {
-        RoomServiceClient::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES)
+    /// Makes a unary call.
+    async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
+        if let Some(request_id) = request.request_id_mut() {
+            self.identify(request_id);
+        }
+        let (path, codec) = (PathAndQuery::from_static(R::METHOD.path), MessageCodec::default());
+        Ok(self.ready().await?.unary(self.request(request), path, codec).await?.into_inner())
     }
 
-    pub(crate) fn queues(&self) -> QueueServiceClient<Channel> {
-        QueueServiceClient::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES)
+    /// Opens a server stream.
+    pub(crate) async fn stream<R: Call>(&self, request: R) -> Result<Streaming<R::Response>, Status> {
+        let (path, codec) = (PathAndQuery::from_static(R::METHOD.path), MessageCodec::default());
+        Ok(self.ready().await?.server_streaming(self.request(request), path, codec).await?.into_inner())
     }
 
-    pub(crate) fn documents(&self) -> DocumentServiceClient<Channel> {
-        DocumentServiceClient::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES)
-    }
-
-    pub(crate) fn messages(&self) -> MessagingServiceClient<Channel> {
-        MessagingServiceClient::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES)
-    }
-
-    fn sessions(&self) -> SessionServiceClient<Channel> {
-        SessionServiceClient::new(self.channel())
-    }
-
-    pub(crate) fn participants(&self) -> ParticipantServiceClient<Channel> {
-        ParticipantServiceClient::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES)
+    async fn ready(&self) -> Result<Grpc<Channel>, Status> {
+        let mut grpc = Grpc::new(self.channel()).max_decoding_message_size(MAX_ANSWER_BYTES);
+        grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+        Ok(grpc)
     }
 }
 
-/// One method a call; what each does and how it fails stands in `proto/conclave/v1`.
-macro_rules! calls {
-    ($($service:ident.$method:ident($request:ty) -> $response:ty;)*) => {
+macro_rules! unary_methods {
+    ($($method:ident($request:ident) -> $response:ident;)*) => {
+        /// One method for each unary call. The comments in `proto/conclave/v1` say what each does and how it fails.
         impl Client {
-            $(pub async fn $method(&self, request: $request) -> Result<$response, ClientError> {
-                Ok(self.$service().$method(self.request(request)).await?.into_inner())
+            $(pub async fn $method(&self, request: v1::$request) -> Result<v1::$response, ClientError> {
+                self.call(request).await
             })*
         }
     };
 }
 
-calls! {
-    sessions.get_limits(GetLimitsRequest) -> GetLimitsResponse;
-    rooms.get_room(GetRoomRequest) -> GetRoomResponse;
-    rooms.list_rooms(ListRoomsRequest) -> ListRoomsResponse;
-    queues.list_items(ListItemsRequest) -> ListItemsResponse;
-    queues.get_queue_stats(GetQueueStatsRequest) -> GetQueueStatsResponse;
-    queues.get_queue(GetQueueRequest) -> GetQueueResponse;
-    queues.list_queues(ListQueuesRequest) -> ListQueuesResponse;
-    documents.describe_document(DescribeDocumentRequest) -> DescribeDocumentResponse;
-    documents.list_document_versions(ListDocumentVersionsRequest) -> ListDocumentVersionsResponse;
-    documents.diff_document(DiffDocumentRequest) -> DiffDocumentResponse;
-    documents.list_documents(ListDocumentsRequest) -> ListDocumentsResponse;
-    documents.send_awareness(SendAwarenessRequest) -> SendAwarenessResponse;
-    messages.send_ephemeral(SendEphemeralRequest) -> SendEphemeralResponse;
-    participants.attach_participant(AttachParticipantRequest) -> AttachParticipantResponse;
-    participants.detach_participant(DetachParticipantRequest) -> DetachParticipantResponse;
-    participants.list_participants(ListParticipantsRequest) -> ListParticipantsResponse;
-}
+conclave_proto::for_each_unary!(unary_methods);
 
-/// One method for each call that takes a `request_id`.
-macro_rules! writes {
-    ($($service:ident.$method:ident($request:ty) -> $response:ty;)*) => {
+macro_rules! stream_methods {
+    ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
+        /// One method for each server stream.
         impl Client {
-            $(pub async fn $method(&self, mut request: $request) -> Result<$response, ClientError> {
-                self.identify(&mut request.request_id);
-                Ok(self.$service().$method(self.request(request)).await?.into_inner())
-            })*
-        }
-    };
-}
-
-writes! {
-    rooms.create_room(CreateRoomRequest) -> CreateRoomResponse;
-    rooms.update_room(UpdateRoomRequest) -> UpdateRoomResponse;
-    rooms.delete_room(DeleteRoomRequest) -> DeleteRoomResponse;
-    queues.send_items(SendItemsRequest) -> SendItemsResponse;
-    queues.receive_items(ReceiveItemsRequest) -> ReceiveItemsResponse;
-    queues.ack_deliveries(AckDeliveriesRequest) -> AckDeliveriesResponse;
-    queues.nack_deliveries(NackDeliveriesRequest) -> NackDeliveriesResponse;
-    queues.extend_leases(ExtendLeasesRequest) -> ExtendLeasesResponse;
-    queues.create_queue(CreateQueueRequest) -> CreateQueueResponse;
-    queues.update_queue(UpdateQueueRequest) -> UpdateQueueResponse;
-    queues.delete_queue(DeleteQueueRequest) -> DeleteQueueResponse;
-    queues.cancel_items(CancelItemsRequest) -> CancelItemsResponse;
-    queues.move_items(MoveItemsRequest) -> MoveItemsResponse;
-    queues.purge_items(PurgeItemsRequest) -> PurgeItemsResponse;
-    documents.push_update(PushUpdateRequest) -> PushUpdateResponse;
-    documents.edit_text(EditTextRequest) -> EditTextResponse;
-    documents.patch_document(PatchDocumentRequest) -> PatchDocumentResponse;
-    documents.create_document_version(CreateDocumentVersionRequest) -> CreateDocumentVersionResponse;
-    documents.delete_document_version(DeleteDocumentVersionRequest) -> DeleteDocumentVersionResponse;
-    documents.restore_document(RestoreDocumentRequest) -> RestoreDocumentResponse;
-    documents.rename_document(RenameDocumentRequest) -> RenameDocumentResponse;
-    documents.delete_document(DeleteDocumentRequest) -> DeleteDocumentResponse;
-    messages.post_message(PostMessageRequest) -> PostMessageResponse;
-}
-
-/// One method a stream; what each sends and how it fails stands in `proto/conclave/v1`.
-macro_rules! streams {
-    ($($method:ident($request:ty);)*) => {
-        impl Client {
-            $(pub async fn $method(&self, request: $request) -> Result<EventStream<$request>, ClientError> {
+            $(pub async fn $method(&self, request: v1::$request) -> Result<EventStream<v1::$request>, ClientError> {
                 EventStream::open(self, request).await
             })*
         }
     };
 }
 
-streams! {
-    consume_items(ConsumeItemsRequest);
-    open_document(OpenDocumentRequest);
-    follow_messages(FollowMessagesRequest);
-    receive_ephemeral(ReceiveEphemeralRequest);
-    watch_participants(WatchParticipantsRequest);
-    watch_room(WatchRoomRequest);
-}
+conclave_proto::for_each_stream!(stream_methods);
 
 /// An error and its causes on one line; the outermost alone says "transport error".
 fn chain(error: &dyn std::error::Error) -> String {

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use conclave_proto::methods::Call;
 use conclave_proto::v1::*;
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
@@ -19,20 +20,10 @@ use crate::reconnect::Attempts;
 use crate::{Client, ClientError, Update, UpdateKind};
 
 /// A request for a stream of events.
-pub trait StreamRequest: Clone + Send + Sync + 'static {
-    /// One element as it travels.
-    type Element: Send + 'static;
-
-    #[doc(hidden)]
-    fn open(self, client: &Client) -> impl Future<Output = Result<Streaming<Self::Element>, Status>> + Send;
-
+pub trait StreamRequest: Call + Clone {
     /// None for an element of a later version that holds nothing this one knows.
     #[doc(hidden)]
-    fn update(element: Self::Element) -> Option<Update>;
-
-    /// Asks for what comes after this revision only; of no effect where there is no history.
-    #[doc(hidden)]
-    fn resume_after(&mut self, _revision: u64) {}
+    fn update(element: Self::Response) -> Option<Update>;
 }
 
 /// A request whose stream misses nothing when it is lost and asked for again. Ephemeral messages are not among them:
@@ -44,7 +35,7 @@ pub trait Resumable: StreamRequest {}
 pub struct EventStream<R: StreamRequest> {
     client: Client,
     request: R,
-    state: State<R::Element>,
+    state: State<R::Response>,
     cursor: u64,
     /// None: a loss ends it.
     attempts: Option<Attempts>,
@@ -68,7 +59,7 @@ enum State<E> {
 
 impl<R: StreamRequest> EventStream<R> {
     pub(crate) async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
-        let state = match request.clone().open(client).await.map_err(ClientError::from) {
+        let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
             // Without a reason the connection has failed.
             Err(error) if error.reason.is_some() && error.is_loss() => State::Refused(error),
@@ -122,13 +113,13 @@ impl<R: StreamRequest> EventStream<R> {
         self.cursor
     }
 
-    async fn reopen(&self) -> Result<Box<Streaming<R::Element>>, ClientError> {
+    async fn reopen(&self) -> Result<Box<Streaming<R::Response>>, ClientError> {
         let mut request = self.request.clone();
         if self.cursor > 0 {
             request.resume_after(self.cursor);
         }
         let deadline = self.attempts.as_ref().map_or_else(Instant::now, Attempts::deadline);
-        let opened = tokio::time::timeout_at(deadline, request.open(&self.client)).await;
+        let opened = tokio::time::timeout_at(deadline, self.client.stream(request)).await;
         let opened = opened.unwrap_or_else(|_late| Err(Status::unavailable("no answer in time")));
         Ok(Box::new(opened?))
     }
@@ -162,16 +153,9 @@ impl<R: Resumable> EventStream<R> {
     }
 }
 
-/// Puts a request, its method, its element and what resumes it together.
-macro_rules! streams {
-    ($($request:ident: $service:ident.$method:ident -> $element:ident, $module:ident $(, resumed $resume:expr)?;)*) => {$(
+macro_rules! stream_requests {
+    ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {$(
         impl StreamRequest for $request {
-            type Element = $element;
-
-            async fn open(self, client: &Client) -> Result<Streaming<$element>, Status> {
-                Ok(client.$service().$method(client.request(self)).await?.into_inner())
-            }
-
             fn update(element: $element) -> Option<Update> {
                 let kind = match element.body? {
                     $module::Body::EventBatch(batch) => UpdateKind::Events(batch),
@@ -180,27 +164,11 @@ macro_rules! streams {
                 };
                 Some(Update { revision: element.revision, kind })
             }
-
-            $(fn resume_after(&mut self, revision: u64) {
-                let resume: fn(&mut $request, u64) = $resume;
-                resume(self, revision);
-            })?
         }
     )*};
 }
 
-streams! {
-    FollowMessagesRequest: messages.follow_messages -> FollowMessagesResponse, follow_messages_response,
-        resumed |request, revision| request.after_revision = revision;
-    WatchRoomRequest: rooms.watch_room -> WatchRoomResponse, watch_room_response,
-        resumed |request, revision| request.after_revision = revision;
-    // A document that was deleted meanwhile is not to be made again.
-    OpenDocumentRequest: documents.open_document -> OpenDocumentResponse, open_document_response,
-        resumed |request, revision| (request.after_revision, request.create) = (revision, Some(false));
-    WatchParticipantsRequest: participants.watch_participants -> WatchParticipantsResponse, watch_participants_response;
-    ConsumeItemsRequest: queues.consume_items -> ConsumeItemsResponse, consume_items_response;
-    ReceiveEphemeralRequest: messages.receive_ephemeral -> ReceiveEphemeralResponse, receive_ephemeral_response;
-}
+conclave_proto::for_each_stream!(stream_requests);
 
 impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}

@@ -23,6 +23,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_proto::methods::{Framed, Kind};
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::server_frame::Body as Response;
 use conclave_proto::v1::*;
@@ -93,85 +94,36 @@ pub trait FromResponse: Sized {
     fn from_response(response: Response) -> Option<Self>;
 }
 
-/// One method a request; what each does and how it fails stands in `proto/conclave/v1`.
-/// A response with `, *` is in a box in its frame.
-macro_rules! requests {
-    ($($(#[$doc:meta])* $method:ident: $class:ident $variant:ident($request:ty) -> $response:ty $(, $boxed:tt)?;)*) => {
+impl FromResponse for Subscribed {
+    fn from_response(response: Response) -> Option<Self> {
+        if let Response::Subscribed(subscribed) = response { Some(subscribed) } else { None }
+    }
+}
+
+macro_rules! frame_methods {
+    ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
+        /// One method for each frame. The comments in `proto/conclave/v1` say what each does and how it fails.
+        ///
+        /// - Writes are durable: applied once and in order, whatever happens to connections.
+        /// - A receive that is sent again after a loss returns the deliveries of its first attempt while they are leased.
+        /// - A loss may repeat awareness and ephemeral messages.
+        /// - `attach_participant` attaches the session's one participant, or changes its role and attributes. The session
+        ///   attaches it again after every loss and renews its lease; see [`Session::detached`].
         impl Session {
-            $($(#[$doc])* pub fn $method(&self, request: $request) -> Reply<$response> {
-                self.ask(FrameClass::$class, Request::$variant(request))
+            $(pub fn $method(&self, request: $request) -> Reply<$response> {
+                self.ask(request)
             })*
         }
 
-        responses! { $($variant($response) $(, $boxed)?;)* }
-    };
-}
-
-macro_rules! responses {
-    ($($variant:ident($response:ty) $(, $boxed:tt)?;)*) => {
         $(impl FromResponse for $response {
             fn from_response(response: Response) -> Option<Self> {
-                match response {
-                    Response::$variant(response) => Some($($boxed)? response),
-                    _ => None,
-                }
+                $request::response_of(response)
             }
         })*
     };
 }
 
-requests! {
-    /// Durable: applied once and in order, whatever happens to connections.
-    send_items: Durable SendItems(SendItemsRequest) -> SendItemsResponse;
-    /// Durable.
-    ack_deliveries: Durable AckDeliveries(AckDeliveriesRequest) -> AckDeliveriesResponse;
-    /// Durable.
-    nack_deliveries: Durable NackDeliveries(NackDeliveriesRequest) -> NackDeliveriesResponse;
-    /// Durable.
-    extend_leases: Durable ExtendLeases(ExtendLeasesRequest) -> ExtendLeasesResponse;
-    /// Durable.
-    create_queue: Durable CreateQueue(CreateQueueRequest) -> CreateQueueResponse, *;
-    /// Durable.
-    update_queue: Durable UpdateQueue(UpdateQueueRequest) -> UpdateQueueResponse, *;
-    /// Durable.
-    delete_queue: Durable DeleteQueue(DeleteQueueRequest) -> DeleteQueueResponse;
-    /// Durable.
-    cancel_items: Durable CancelItems(CancelItemsRequest) -> CancelItemsResponse;
-    /// Durable.
-    move_items: Durable MoveItems(MoveItemsRequest) -> MoveItemsResponse;
-    /// Durable.
-    purge_items: Durable PurgeItems(PurgeItemsRequest) -> PurgeItemsResponse;
-    /// Durable.
-    update_room: Durable UpdateRoom(UpdateRoomRequest) -> UpdateRoomResponse, *;
-    /// Sent again after a loss, it returns the deliveries that it took the first time while they are leased.
-    receive_items: Transient ReceiveItems(ReceiveItemsRequest) -> ReceiveItemsResponse;
-    get_room: Transient GetRoom(GetRoomRequest) -> GetRoomResponse, *;
-    get_queue: Transient GetQueue(GetQueueRequest) -> GetQueueResponse, *;
-    list_queues: Transient ListQueues(ListQueuesRequest) -> ListQueuesResponse;
-    list_items: Transient ListItems(ListItemsRequest) -> ListItemsResponse;
-    get_queue_stats: Transient GetQueueStats(GetQueueStatsRequest) -> GetQueueStatsResponse, *;
-    /// Durable.
-    push_update: Durable PushUpdate(PushUpdateRequest) -> PushUpdateResponse;
-    /// Durable.
-    post_message: Durable PostMessage(PostMessageRequest) -> PostMessageResponse;
-    /// Durable.
-    rename_document: Durable RenameDocument(RenameDocumentRequest) -> RenameDocumentResponse;
-    /// Durable.
-    delete_document: Durable DeleteDocument(DeleteDocumentRequest) -> DeleteDocumentResponse;
-    describe_document: Transient DescribeDocument(DescribeDocumentRequest) -> DescribeDocumentResponse;
-    list_documents: Transient ListDocuments(ListDocumentsRequest) -> ListDocumentsResponse;
-    /// Ephemeral: a loss may repeat it.
-    send_awareness: Transient SendAwareness(SendAwarenessRequest) -> SendAwarenessResponse;
-    /// Ephemeral: a loss may repeat it.
-    send_ephemeral: Transient SendEphemeral(SendEphemeralRequest) -> SendEphemeralResponse;
-    list_participants: Transient ListParticipants(ListParticipantsRequest) -> ListParticipantsResponse;
-}
-
-responses! {
-    AttachParticipant(AttachParticipantResponse), *;
-    DetachParticipant(DetachParticipantResponse);
-    Subscribed(Subscribed);
-}
+conclave_proto::for_each_frame!(frame_methods);
 
 impl Session {
     /// Opens a session in a room (`rooms/{room}`) with the default options.
@@ -191,20 +143,6 @@ impl Session {
         let session = Session { shared, driver: Some(driver) };
         welcomed.await.map_err(|_| ClientError::closed())??;
         Ok(session)
-    }
-
-    /// Attaches the session's participant, or gives it another role and attributes. From then on it is attached again
-    /// after every loss, and its lease is kept while the session lives; see [`Session::detached`].
-    pub fn attach_participant(&self, request: AttachParticipantRequest) -> Reply<AttachParticipantResponse> {
-        let frame = ClientFrame { body: Some(Request::AttachParticipant(request)), ..Default::default() };
-        self.put(FrameClass::Transient, frame, |frame| Purpose::Present(Change::Attach(frame.clone())))
-    }
-
-    /// Takes the session's participant out.
-    pub fn detach_participant(&self, request: DetachParticipantRequest) -> Reply<DetachParticipantResponse> {
-        let name = request.name.clone();
-        let frame = ClientFrame { body: Some(Request::DetachParticipant(request)), ..Default::default() };
-        self.put(FrameClass::Transient, frame, |_| Purpose::Present(Change::Detach(name)))
     }
 
     /// Waits until the participant could not be attached again after a loss, or the session is over, and says why.
@@ -258,8 +196,16 @@ impl Session {
         }
     }
 
-    fn ask<T>(&self, class: FrameClass, body: Request) -> Reply<T> {
-        self.put(class, ClientFrame { body: Some(body), ..Default::default() }, |_| Purpose::Ask)
+    fn ask<R: Framed>(&self, request: R) -> Reply<R::Response> {
+        let class = if R::METHOD.kind == Kind::Write { FrameClass::Durable } else { FrameClass::Transient };
+        let body = request.into_body();
+        let attaches = matches!(body, Request::AttachParticipant(_));
+        let detaches = if let Request::DetachParticipant(request) = &body { Some(request.name.clone()) } else { None };
+        self.put(class, ClientFrame { body: Some(body), ..Default::default() }, |frame| match detaches {
+            Some(name) => Purpose::Present(Change::Detach(name)),
+            None if attaches => Purpose::Present(Change::Attach(frame.clone())),
+            None => Purpose::Ask,
+        })
     }
 
     /// Puts a frame in line. Its encoded form, which it has before it gets a sequence, may be a part of its purpose.

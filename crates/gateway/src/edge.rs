@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use conclave_proto::limits;
+use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
 use conclave_telemetry::{Figures, page, trace};
 use http::header::CONTENT_TYPE;
@@ -27,10 +28,9 @@ use crate::core::Core;
 use crate::frames::framed;
 use crate::inflate::{Messages, inflate};
 use crate::list_rooms::list_rooms;
-use crate::methods::{self, Forward};
 use crate::reply::Reply;
 use crate::session;
-use crate::stream::{self, Method};
+use crate::stream;
 use crate::unary::{Call, collect};
 use crate::{websocket, wire};
 
@@ -119,45 +119,46 @@ impl Service<Request<Body>> for Edge {
 
 async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
     let (mut parts, body) = request.into_parts();
-    let Some((path, forward)) = methods::forward(parts.uri.path()) else {
+    let Some(method) = Method::by_path(parts.uri.path()) else {
         return wire::refused(&ApiError::unimplemented("the method").into()).into();
     };
     let Some(caller) = parts.extensions.remove::<Caller>() else {
         return wire::refused(&ApiError::token_missing().into()).into();
     };
-    let messages = if forward == Forward::Session { Messages::Many } else { Messages::One };
+    let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
     let body = inflate(&parts.headers, body, messages);
     wire::join_tracestate(&mut parts.headers);
-    match forward {
-        Forward::Session => return session::connect(&core, caller, &parts.headers, body).into(),
-        Forward::Stream(resume) => {
-            return stream::open(&core, caller, Method { path, resume }, &parts.headers, body);
-        }
+    match method.kind {
+        Kind::Session => return session::connect(&core, caller, &parts.headers, body).into(),
+        Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
         _ => {}
     }
+    let path = method.path;
     let span = trace::edge_call(path, &parts.headers);
     trace::inject(&span, &mut parts.headers);
     let call = Call::new(&core, &caller, path, &parts.headers);
     let began = core.clock.monotonic();
-    let answer = answer(&call, forward, body).instrument(span.clone()).await;
+    let answer = answer(&call, method, body).instrument(span.clone()).await;
     let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
     trace::ended(&span, code);
     core.instruments.call_ended(path, code, core.clock.monotonic().saturating_sub(began));
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
-async fn answer(call: &Call<'_>, forward: Forward, body: Body) -> Result<Response<Body>, Status> {
+async fn answer(call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
     let request = collect(body).await?;
-    match forward {
-        Forward::Read | Forward::Ephemeral | Forward::Write { .. } | Forward::Receive { .. } => {
-            Ok(call.to_room(request, forward).await?.into_response())
+    match method.kind {
+        Kind::Read | Kind::Ephemeral | Kind::Write | Kind::Receive => {
+            Ok(call.to_room(request, method).await?.into_response())
         }
-        Forward::EveryShard => {
+        Kind::ReadAllShards => {
             let page = list_rooms(call, request).await?;
             Ok(wire::answered(framed(&page)))
         }
-        Forward::Limits => Ok(wire::answered(framed(&limits::told()))),
-        Forward::Session | Forward::Stream(_) => Err(ApiError::unimplemented("a stream as a unary call").into()),
+        Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
+        Kind::Session | Kind::Stream | Kind::Unspecified => {
+            Err(ApiError::unimplemented("a stream as a unary call").into())
+        }
     }
 }
 

@@ -18,7 +18,6 @@ mod gateway;
 mod inflate;
 mod jitter;
 mod list_rooms;
-mod methods;
 mod options;
 mod pool;
 mod reply;

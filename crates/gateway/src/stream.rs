@@ -24,8 +24,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_proto::envelope::{peek_field_1, peek_revision, with_after_revision};
+use conclave_proto::envelope::{NO_CREATE, peek_field_1, peek_revision, with_after_revision};
 use conclave_proto::events::EventBatch;
+use conclave_proto::methods::{Method, Resume};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{FollowMessagesResponse, follow_messages_response};
 use conclave_types::ShardId;
@@ -38,7 +39,6 @@ use crate::auth::Caller;
 use crate::core::Core;
 use crate::course::{Course, Failed, STREAM_PATIENCE};
 use crate::frames::{Deframer, Run, framed, prefixed};
-use crate::methods::{NO_CREATE, Resume};
 use crate::pool::StreamGuard;
 use crate::reply::{PendingStream, Reply};
 use crate::retained::RetainedBudget;
@@ -53,15 +53,8 @@ const OVERLOADED_FOR: Duration = Duration::from_secs(1);
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 
-/// What the gateway knows of a streaming method.
-#[derive(Debug, Clone, Copy)]
-pub struct Method {
-    pub path: &'static str,
-    pub resume: Resume,
-}
-
 /// Opens the client's stream and serves it in a task of its own, owned by the gateway.
-pub fn open(core: &Arc<Core>, caller: Caller, method: Method, headers: &HeaderMap, body: Body) -> Reply {
+pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: &HeaderMap, body: Body) -> Reply {
     if core.streams.len() >= core.options.max_streams {
         return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
     }
@@ -76,7 +69,7 @@ async fn serve(
     core: Arc<Core>,
     caller: Caller,
     onward: Onward,
-    method: Method,
+    method: &'static Method,
     body: Body,
     to_client: mpsc::Sender<Part>,
     refuse: oneshot::Sender<Status>,
@@ -92,7 +85,7 @@ async fn serve(
         () = caller.token_ended() => ApiError::token_expired().into(),
         status = drive(&core, &caller, &onward, method, body, &to_client, (&mut refuse, &mut asked)) => status,
     };
-    if let Some(asked) = asked.filter(|_| method.resume == Resume::Consumer && to_client.is_closed()) {
+    if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {
         asked.report_disconnect(&caller).await;
     }
     // Both fail only when the client has gone.
@@ -107,7 +100,7 @@ async fn drive<'a>(
     core: &'a Core,
     caller: &Caller,
     onward: &'a Onward,
-    method: Method,
+    method: &'static Method,
     body: Body,
     to_client: &mpsc::Sender<Part>,
     (refuse, asked): (&mut Option<oneshot::Sender<Status>>, &mut Option<Asked<'a>>),
@@ -165,7 +158,7 @@ enum Stopped {
 struct Asked<'a> {
     core: &'a Core,
     onward: &'a Onward,
-    method: Method,
+    method: &'static Method,
     shard: ShardId,
     request: Request,
     /// The last one that an element carried which the client was given; 0 before that.
@@ -177,7 +170,7 @@ impl<'a> Asked<'a> {
         core: &'a Core,
         caller: &Caller,
         onward: &'a Onward,
-        method: Method,
+        method: &'static Method,
         body: Body,
     ) -> Result<Self, Status> {
         let request = unary::collect(body).await?;
@@ -203,10 +196,10 @@ impl<'a> Asked<'a> {
         match self.method.resume {
             _ if self.revision == 0 => self.request.message.clone(),
             Resume::AfterRevision => with_after_revision(&self.request.message, self.revision),
-            Resume::AfterRevisionIfThere => {
+            Resume::AfterRevisionWithoutCreate => {
                 [&with_after_revision(&self.request.message, self.revision)[..], &NO_CREATE].concat().into()
             }
-            Resume::Anew | Resume::Consumer => self.request.message.clone(),
+            Resume::FromStart | Resume::AsConsumer | Resume::Unspecified => self.request.message.clone(),
         }
     }
 
@@ -273,7 +266,7 @@ impl<'a> Asked<'a> {
     /// Returns the revision up to which the client has everything. Before the first element it is that of its request.
     fn cursor(&self) -> u64 {
         match self.method.resume {
-            Resume::AfterRevision | Resume::AfterRevisionIfThere if self.revision == 0 => {
+            Resume::AfterRevision | Resume::AfterRevisionWithoutCreate if self.revision == 0 => {
                 // `after_revision` has the same number as the revision of an element.
                 peek_revision(&self.request.message).unwrap_or_default()
             }

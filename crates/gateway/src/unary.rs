@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::envelope::peek_field_1;
+use conclave_proto::methods::Method;
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::MAX_UNARY_BYTES;
@@ -21,7 +22,6 @@ use crate::auth::Caller;
 use crate::core::Core;
 use crate::course::{Course, Failed, Verdict};
 use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
-use crate::methods::Forward;
 use crate::retry::{Repeat, precedes_recognition};
 use crate::routing::ShardHost;
 use crate::wire::{self, Onward, Read};
@@ -69,18 +69,14 @@ impl<'a> Call<'a> {
         Call { core, caller, path, onward: caller.onward(headers), deadline }
     }
 
-    /// Forwards to the room's shard. `request` is one framed message; `forward` says whether it may be sent again.
-    pub async fn to_room(&self, request: Run, forward: Forward) -> Result<Answer, Status> {
+    /// Forwards to the room's shard. `request` is one framed message; `method` says whether it may be sent again.
+    pub async fn to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
         let message = message_of(&request)?;
         let resource = peek_field_1(message).map_err(ApiError::from)?.unwrap_or_default();
         let room = room_of(resource)?;
-        let (is_write, is_known) = match forward {
-            Forward::Write { request_id_field } => (true, has_request_id(message, request_id_field)),
-            Forward::Receive { request_id_field, take_field } => {
-                (true, has_request_id(message, request_id_field) && !is_true(message, take_field))
-            }
-            _ => (false, true),
-        };
+        let is_write = method.request_id_field.is_some();
+        let is_known = method.request_id_field.is_none_or(|field| has_request_id(message, field))
+            && !method.at_most_once_field.is_some_and(|field| is_true(message, field));
         let repeat = if is_known { Repeat::Recognised } else { Repeat::Blind };
         let shard = shard_of(self.core, self.caller, &room).await?;
         let answer = self.course_to(shard, request.into_bytes(), repeat, is_write).await;

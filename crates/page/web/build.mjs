@@ -16,6 +16,8 @@ const SERVICES = ['room_service', 'messaging_service', 'participant_service'].ma
 /** Of all descriptors those of the services that the page calls, and what they use. */
 function used(bytes) {
   const files = new Map(fromBinary(FileDescriptorSetSchema, bytes).file.map((file) => [file.name, file]))
+  // The page reads no options, and their file imports the large descriptor.proto.
+  for (const file of files.values()) file.dependency = file.dependency.filter((name) => name !== 'conclave/v1/options.proto')
   const wanted = new Set(SERVICES)
   for (const name of wanted) files.get(name).dependency.forEach((dependency) => wanted.add(dependency))
   const file = [...files.values()].filter(({ name }) => wanted.has(name))

@@ -6,6 +6,7 @@ use prost_types::source_code_info::Location;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
 use crate::envelope::body;
+use crate::methods::{METHODS, Scope};
 use crate::v1::ErrorReason;
 
 const PACKAGE: &str = "conclave.v1";
@@ -204,34 +205,9 @@ fn frames_keep_their_numbers_low_and_their_body_high() {
         ("subscribed", body::SUBSCRIBED),
     ];
     let both = [
-        ("update_room", body::UPDATE_ROOM),
         ("send_items", body::SEND_ITEMS),
-        ("ack_deliveries", body::ACK_DELIVERIES),
-        ("push_update", body::PUSH_UPDATE),
-        ("post_message", body::POST_MESSAGE),
-        ("rename_document", body::RENAME_DOCUMENT),
-        ("delete_document", body::DELETE_DOCUMENT),
-        ("nack_deliveries", body::NACK_DELIVERIES),
-        ("extend_leases", body::EXTEND_LEASES),
-        ("create_queue", body::CREATE_QUEUE),
-        ("update_queue", body::UPDATE_QUEUE),
-        ("cancel_items", body::CANCEL_ITEMS),
-        ("move_items", body::MOVE_ITEMS),
-        ("purge_items", body::PURGE_ITEMS),
-        ("delete_queue", body::DELETE_QUEUE),
-        ("get_room", body::GET_ROOM),
-        ("receive_items", body::RECEIVE_ITEMS),
-        ("get_queue", body::GET_QUEUE),
-        ("list_queues", body::LIST_QUEUES),
-        ("describe_document", body::DESCRIBE_DOCUMENT),
-        ("list_documents", body::LIST_DOCUMENTS),
-        ("send_awareness", body::SEND_AWARENESS),
-        ("send_ephemeral", body::SEND_EPHEMERAL),
         ("attach_participant", body::ATTACH_PARTICIPANT),
         ("detach_participant", body::DETACH_PARTICIPANT),
-        ("list_participants", body::LIST_PARTICIPANTS),
-        ("list_items", body::LIST_ITEMS),
-        ("get_queue_stats", body::GET_QUEUE_STATS),
     ];
     for (name, expected) in client.iter().chain(&both) {
         assert_eq!(number(".ClientFrame", name), *expected, "{name}");
@@ -244,8 +220,29 @@ fn frames_keep_their_numbers_low_and_their_body_high() {
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == frame).expect("the frame is in the package");
         message.field.iter().filter(|field| field.oneof_index.is_some()).count()
     };
-    assert_eq!(bodies(".ClientFrame"), client.len() + both.len(), "a body without a constant");
-    assert_eq!(bodies(".ServerFrame"), server.len() + both.len(), "a body without a constant");
+    let methods = METHODS.iter().filter(|method| method.frame_field.is_some()).count();
+    assert_eq!(bodies(".ClientFrame"), client.len() + methods, "a body with neither a constant nor a method");
+    assert_eq!(bodies(".ServerFrame"), server.len() + methods, "a body with neither a constant nor a method");
+}
+
+/// Generated clients show comments, not options.
+#[test]
+fn comment_of_a_method_names_its_scope() {
+    for file in public_files() {
+        for (service_index, service) in (0..).zip(&file.service) {
+            for (index, method) in (0..).zip(&service.method) {
+                let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
+                let scope = match rules.scope {
+                    Scope::None | Scope::ByRequest => continue,
+                    Scope::SyncRead | Scope::SyncWrite => "sync".to_owned(),
+                    scope => scope.as_str_name().trim_start_matches("SCOPE_").to_lowercase().replace('_', "."),
+                };
+                let comment = comment(&file, &[FILE_SERVICE, service_index, SERVICE_METHOD, index]);
+                assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
+                assert_eq!(comment.contains("read-only"), rules.scope == Scope::SyncWrite, "{}", method.name());
+            }
+        }
+    }
 }
 
 #[test]

@@ -13,6 +13,10 @@ pub use again::{resubscribe, with_after_revision, with_credit, without_sequence}
 /// Header by which a gateway names a client's server stream to hosts: the same name each time that it asks for it anew.
 pub const STREAM_HEADER: &str = "conclave-stream";
 
+/// The bytes of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends them to a request
+/// that it resumes, so that a document which was deleted meanwhile is not created again. The last value of a field counts.
+pub const NO_CREATE: [u8; 2] = [4 << 3, 0];
+
 /// Field numbers of a frame's body. In both directions an answer has the number of its request.
 pub mod body {
     pub const HELLO: u32 = 10;
@@ -30,35 +34,10 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
-    pub const UPDATE_ROOM: u32 = 20;
+    // The frames of all methods are in `crate::methods`. These are the ones that are read without being decoded.
     pub const SEND_ITEMS: u32 = 21;
-    pub const ACK_DELIVERIES: u32 = 22;
-    pub const PUSH_UPDATE: u32 = 23;
-    pub const POST_MESSAGE: u32 = 24;
-    pub const RENAME_DOCUMENT: u32 = 25;
-    pub const DELETE_DOCUMENT: u32 = 26;
-    pub const NACK_DELIVERIES: u32 = 27;
-    pub const EXTEND_LEASES: u32 = 28;
-    pub const CREATE_QUEUE: u32 = 29;
-    pub const UPDATE_QUEUE: u32 = 30;
-    pub const CANCEL_ITEMS: u32 = 31;
-    pub const MOVE_ITEMS: u32 = 32;
-    pub const PURGE_ITEMS: u32 = 33;
-    pub const DELETE_QUEUE: u32 = 34;
-
-    pub const GET_ROOM: u32 = 60;
-    pub const RECEIVE_ITEMS: u32 = 61;
-    pub const GET_QUEUE: u32 = 62;
-    pub const LIST_QUEUES: u32 = 63;
-    pub const DESCRIBE_DOCUMENT: u32 = 64;
-    pub const LIST_DOCUMENTS: u32 = 65;
-    pub const SEND_AWARENESS: u32 = 66;
-    pub const SEND_EPHEMERAL: u32 = 67;
     pub const ATTACH_PARTICIPANT: u32 = 68;
     pub const DETACH_PARTICIPANT: u32 = 69;
-    pub const LIST_PARTICIPANTS: u32 = 70;
-    pub const LIST_ITEMS: u32 = 71;
-    pub const GET_QUEUE_STATS: u32 = 72;
 
     /// Numbers below belong to the envelope.
     pub(super) const FIRST: u32 = 10;
@@ -220,7 +199,7 @@ mod tests {
             client_frame::Body::Hello(hello) => (body::HELLO, hello.encode_to_vec()),
             client_frame::Body::Ping(ping) => (body::PING, ping.encode_to_vec()),
             client_frame::Body::SendItems(request) => (body::SEND_ITEMS, request.encode_to_vec()),
-            client_frame::Body::ListQueues(request) => (body::LIST_QUEUES, request.encode_to_vec()),
+            client_frame::Body::ListQueues(request) => (63, request.encode_to_vec()),
             other => panic!("not generated here: {other:?}"),
         }
     }
@@ -395,6 +374,14 @@ mod tests {
         for other in [unsubscribe, ping] {
             assert!(resubscribe(&other, 5).is_err());
         }
+    }
+
+    #[test]
+    fn appended_no_create_overrides_the_request() {
+        let asked = v1::OpenDocumentRequest { name: "x".to_owned(), create: Some(true), ..Default::default() };
+        let again = [asked.encode_to_vec(), NO_CREATE.to_vec()].concat();
+        let expected = v1::OpenDocumentRequest { create: Some(false), ..asked };
+        assert_eq!(v1::OpenDocumentRequest::decode(&again[..]), Ok(expected));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 //! Every status is made here ([`status`]). This crate must not know sockets, storage or the room state machine;
 //! `conclave-room-wire` converts to and from that.
 //!
-//! Start with `proto/conclave/v1/`, then [`envelope`] (what a gateway reads of a frame that it forwards).
+//! Start with `proto/conclave/v1/`, then [`methods`] (the rules of each method) and [`envelope`] (what a gateway reads of
+//! a frame that it forwards).
 
 pub mod codec;
 pub mod envelope;
@@ -11,6 +12,7 @@ pub mod events;
 pub mod items;
 pub mod limits;
 pub mod messages;
+pub mod methods;
 pub mod page;
 pub mod received;
 pub mod resource;

@@ -1,6 +1,5 @@
-//! The calls of the cluster that is stood in for: the few that tests make, and refusals of the rest.
+//! The calls of the cluster that is stood in for: the few that tests make.
 
-use std::pin::Pin;
 use std::time::Duration;
 
 use conclave_proto::page::RoomsPage;
@@ -8,16 +7,18 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::queue_service_server::QueueService;
 use conclave_proto::v1::room_service_server::RoomService;
 use conclave_proto::v1::{self, ErrorReason};
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Service, delivery, sent};
 
 #[tonic::async_trait]
 impl RoomService for Service {
-    type WatchRoomStream = Pin<Box<dyn Stream<Item = Result<v1::WatchRoomResponse, Status>> + Send>>;
-
-    async fn watch_room(&self, _: Request<v1::WatchRoomRequest>) -> Result<Response<Self::WatchRoomStream>, Status> {
+    async fn watch_room(
+        &self,
+        _: Request<v1::WatchRoomRequest>,
+    ) -> Result<Response<BoxStream<v1::WatchRoomResponse>>, Status> {
         Err(ApiError::new(ErrorReason::RoomNotFound, "no such room").into())
     }
 
@@ -110,13 +111,11 @@ impl QueueService for Service {
         Err(ApiError::new(ErrorReason::QueueNotFound, "no such queue").into())
     }
 
-    type ConsumeItemsStream = Pin<Box<dyn Stream<Item = Result<v1::ConsumeItemsResponse, Status>> + Send>>;
-
     /// Every item that there is, and nothing more until the leader changes.
     async fn consume_items(
         &self,
         request: Request<v1::ConsumeItemsRequest>,
-    ) -> Result<Response<Self::ConsumeItemsStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::ConsumeItemsResponse>>, Status> {
         self.leading(request.metadata())?;
         let mut state = self.cluster.state.lock();
         if std::mem::take(&mut state.is_overloaded) {
@@ -136,66 +135,5 @@ impl QueueService for Service {
         };
         let elements = futures::stream::once(async { Ok(element) }).chain(futures::stream::once(end));
         Ok(Response::new(Box::pin(elements)))
-    }
-
-    async fn nack_deliveries(
-        &self,
-        _: Request<v1::NackDeliveriesRequest>,
-    ) -> Result<Response<v1::NackDeliveriesResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn extend_leases(
-        &self,
-        _: Request<v1::ExtendLeasesRequest>,
-    ) -> Result<Response<v1::ExtendLeasesResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn create_queue(
-        &self,
-        _: Request<v1::CreateQueueRequest>,
-    ) -> Result<Response<v1::CreateQueueResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn update_queue(
-        &self,
-        _: Request<v1::UpdateQueueRequest>,
-    ) -> Result<Response<v1::UpdateQueueResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn delete_queue(
-        &self,
-        _: Request<v1::DeleteQueueRequest>,
-    ) -> Result<Response<v1::DeleteQueueResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn cancel_items(
-        &self,
-        _: Request<v1::CancelItemsRequest>,
-    ) -> Result<Response<v1::CancelItemsResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn move_items(&self, _: Request<v1::MoveItemsRequest>) -> Result<Response<v1::MoveItemsResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn purge_items(&self, _: Request<v1::PurgeItemsRequest>) -> Result<Response<v1::PurgeItemsResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn list_items(&self, _: Request<v1::ListItemsRequest>) -> Result<Response<v1::ListItemsResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
-    }
-
-    async fn get_queue_stats(
-        &self,
-        _: Request<v1::GetQueueStatsRequest>,
-    ) -> Result<Response<v1::GetQueueStatsResponse>, Status> {
-        Err(ApiError::unimplemented("this call").into())
     }
 }

@@ -7,7 +7,6 @@
 mod calls;
 
 use std::collections::{BTreeMap, HashMap};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,11 +18,11 @@ use conclave_proto::v1::room_service_server::RoomServiceServer;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::session_service_server::{SessionService, SessionServiceServer};
 use conclave_proto::v1::{self, ErrorReason};
-use futures::Stream;
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -373,8 +372,6 @@ impl Service {
 
 #[tonic::async_trait]
 impl SessionService for Service {
-    type ConnectStream = Pin<Box<dyn Stream<Item = Result<v1::ServerFrame, Status>> + Send>>;
-
     async fn get_limits(&self, _: Request<v1::GetLimitsRequest>) -> Result<Response<v1::GetLimitsResponse>, Status> {
         Ok(Response::new(conclave_proto::limits::told()))
     }
@@ -382,7 +379,7 @@ impl SessionService for Service {
     async fn connect(
         &self,
         request: Request<Streaming<v1::ClientFrame>>,
-    ) -> Result<Response<Self::ConnectStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::ServerFrame>>, Status> {
         let (metadata, _, mut inbound) = request.into_parts();
         let Some(v1::ClientFrame { body: Some(Asked::Hello(hello)), .. }) = inbound.message().await? else {
             return Err(ApiError::hello_expected().into());

@@ -1,17 +1,15 @@
 //! A gateway whose every word a test decides: it hands each stream that a client opens to the test.
 
-use std::pin::Pin;
-
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::messaging_service_server::{MessagingService, MessagingServiceServer};
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::session_service_server::{SessionService, SessionServiceServer};
 use conclave_proto::v1::{self, ClientFrame, ServerFrame};
-use futures::Stream;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
@@ -146,17 +144,16 @@ struct Service {
     follows: mpsc::Sender<Follow>,
 }
 
-type Elements<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-
 #[tonic::async_trait]
 impl SessionService for Service {
-    type ConnectStream = Elements<ServerFrame>;
-
     async fn get_limits(&self, _: Request<v1::GetLimitsRequest>) -> Result<Response<v1::GetLimitsResponse>, Status> {
         Ok(Response::new(conclave_proto::limits::told()))
     }
 
-    async fn connect(&self, request: Request<Streaming<ClientFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
+    async fn connect(
+        &self,
+        request: Request<Streaming<ClientFrame>>,
+    ) -> Result<Response<BoxStream<ServerFrame>>, Status> {
         let (replies, said) = mpsc::channel(SAID_AHEAD);
         let attachment = Attachment { frames: request.into_inner(), replies };
         self.sessions.send(attachment).await.map_err(|_| Status::unavailable("the test is over"))?;
@@ -166,13 +163,10 @@ impl SessionService for Service {
 
 #[tonic::async_trait]
 impl MessagingService for Service {
-    type FollowMessagesStream = Elements<v1::FollowMessagesResponse>;
-    type ReceiveEphemeralStream = Elements<v1::ReceiveEphemeralResponse>;
-
     async fn follow_messages(
         &self,
         request: Request<v1::FollowMessagesRequest>,
-    ) -> Result<Response<Self::FollowMessagesStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::FollowMessagesResponse>>, Status> {
         let (elements, said) = mpsc::channel(SAID_AHEAD);
         let follow = Follow { request: request.into_inner(), elements };
         self.follows.send(follow).await.map_err(|_| Status::unavailable("the test is over"))?;
@@ -182,7 +176,7 @@ impl MessagingService for Service {
     async fn receive_ephemeral(
         &self,
         _: Request<v1::ReceiveEphemeralRequest>,
-    ) -> Result<Response<Self::ReceiveEphemeralStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::ReceiveEphemeralResponse>>, Status> {
         Err(Status::unimplemented("this gateway follows logs"))
     }
 

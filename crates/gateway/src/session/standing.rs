@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_proto::envelope::NO_CREATE;
 use conclave_proto::envelope::{
     Body, ClientEnvelope, body, peek_field_1, resubscribe, with_after_revision, with_credit, without_sequence,
 };
@@ -24,7 +25,6 @@ use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use prost::{Message, encoding};
 
 use crate::frames::{framed, prefixed};
-use crate::methods::NO_CREATE;
 use crate::retained::RetainedBudget;
 
 /// Most bytes of standing frames of one session. A subscription is a name and perhaps a state vector, so this is room

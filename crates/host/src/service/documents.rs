@@ -1,6 +1,5 @@
 //! `DocumentService`.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use conclave_auth::Claims;
@@ -12,8 +11,9 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_room::operation::RenameDocument;
 use conclave_room::{Operation, Outcome};
 use conclave_types::{DocumentPath, Revision};
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Located, PublicApi, other_outcome, propose};
@@ -58,12 +58,10 @@ impl PublicApi {
 
 #[tonic::async_trait]
 impl DocumentService for PublicApi {
-    type OpenDocumentStream = Pin<Box<dyn Stream<Item = Result<v1::OpenDocumentResponse, Status>> + Send>>;
-
     async fn open_document(
         &self,
         request: Request<v1::OpenDocumentRequest>,
-    ) -> Result<Response<Self::OpenDocumentStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::OpenDocumentResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let request = request.into_inner();
         let (Located { shard, leading, name, uid }, path) = self.locate_document(&claims, &request.name).await?;

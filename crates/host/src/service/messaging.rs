@@ -1,14 +1,14 @@
 //! `MessagingService`.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use conclave_proto::v1;
 use conclave_proto::v1::messaging_service_server::MessagingService;
 use conclave_room::Outcome;
 use conclave_types::Revision;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Located, PublicApi, other_outcome, propose};
@@ -19,9 +19,6 @@ use crate::{ephemeral, presence, scope};
 
 #[tonic::async_trait]
 impl MessagingService for PublicApi {
-    type FollowMessagesStream = Pin<Box<dyn Stream<Item = Result<v1::FollowMessagesResponse, Status>> + Send>>;
-    type ReceiveEphemeralStream = Pin<Box<dyn Stream<Item = Result<v1::ReceiveEphemeralResponse, Status>> + Send>>;
-
     async fn post_message(
         &self,
         request: Request<v1::PostMessageRequest>,
@@ -44,7 +41,7 @@ impl MessagingService for PublicApi {
     async fn follow_messages(
         &self,
         request: Request<v1::FollowMessagesRequest>,
-    ) -> Result<Response<Self::FollowMessagesStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::FollowMessagesResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let request = request.into_inner();
         let located = self.locate_room(&claims, &request.parent).await?;
@@ -70,7 +67,7 @@ impl MessagingService for PublicApi {
     async fn receive_ephemeral(
         &self,
         request: Request<v1::ReceiveEphemeralRequest>,
-    ) -> Result<Response<Self::ReceiveEphemeralStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::ReceiveEphemeralResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let request = request.into_inner();
         let located = self.locate_room(&claims, &request.parent).await?;

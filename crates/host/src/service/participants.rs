@@ -1,14 +1,14 @@
 //! `ParticipantService`.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use conclave_proto::resource::ParticipantPath;
 use conclave_proto::v1;
 use conclave_proto::v1::participant_service_server::ParticipantService;
 use conclave_types::Revision;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Located, PublicApi};
@@ -19,8 +19,6 @@ use crate::scope;
 
 #[tonic::async_trait]
 impl ParticipantService for PublicApi {
-    type WatchParticipantsStream = Pin<Box<dyn Stream<Item = Result<v1::WatchParticipantsResponse, Status>> + Send>>;
-
     async fn attach_participant(
         &self,
         request: Request<v1::AttachParticipantRequest>,
@@ -56,7 +54,7 @@ impl ParticipantService for PublicApi {
     async fn watch_participants(
         &self,
         request: Request<v1::WatchParticipantsRequest>,
-    ) -> Result<Response<Self::WatchParticipantsStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::WatchParticipantsResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let located = self.locate_room(&claims, &request.get_ref().parent).await?;
         let Located { shard, leading, name: room_name, uid: room } = located;

@@ -1,6 +1,5 @@
 //! `QueueService`.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use conclave_proto::resource::QueuePath;
@@ -11,8 +10,9 @@ use conclave_room::operation::DeleteQueue;
 use conclave_room::{Operation, Outcome, Receiver};
 use conclave_room_wire::results;
 use conclave_types::Revision;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Located, PublicApi, other_outcome, propose};
@@ -121,12 +121,10 @@ impl QueueService for PublicApi {
         }
     }
 
-    type ConsumeItemsStream = Pin<Box<dyn Stream<Item = Result<v1::ConsumeItemsResponse, Status>> + Send>>;
-
     async fn consume_items(
         &self,
         request: Request<v1::ConsumeItemsRequest>,
-    ) -> Result<Response<Self::ConsumeItemsStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::ConsumeItemsResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let stream = self.serving.stream_name(request.metadata())?;
         let v1::ConsumeItemsRequest { parent, consumer, window, lease } = request.into_inner();

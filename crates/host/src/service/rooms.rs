@@ -1,6 +1,5 @@
 //! `RoomService`.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use conclave_proto::page::RoomsPage;
@@ -11,8 +10,9 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_room::operation::{CreateRoom, DeleteRoom};
 use conclave_room::{Operation, Outcome};
 use conclave_types::{Revision, RoomUid};
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{Located, PublicApi, other_outcome, propose};
@@ -25,8 +25,6 @@ use crate::{admit, scope};
 
 #[tonic::async_trait]
 impl RoomService for PublicApi {
-    type WatchRoomStream = Pin<Box<dyn Stream<Item = Result<v1::WatchRoomResponse, Status>> + Send>>;
-
     async fn create_room(
         &self,
         request: Request<v1::CreateRoomRequest>,
@@ -124,7 +122,7 @@ impl RoomService for PublicApi {
     async fn watch_room(
         &self,
         request: Request<v1::WatchRoomRequest>,
-    ) -> Result<Response<Self::WatchRoomStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::WatchRoomResponse>>, Status> {
         let claims = Arc::new(self.serving.claims(request.metadata())?);
         let request = request.into_inner();
         let topics = Topics::named(&request.topics)?;

@@ -1,7 +1,10 @@
 //! The reference of the API: every call, message and enum with its comment, and links between them.
 
+use conclave_types::FeatureLevel;
+
 use super::package::{Call, Declared, Field, Holds, Kind, Package, Shape, Value};
 use super::{head, row};
+use crate::methods::{METHODS, Resume};
 
 const INTRODUCTION: &str = "\
 # API reference
@@ -38,7 +41,23 @@ fn told_call(call: &Call) -> String {
     };
     let request = streamed(call.client_streams, &call.request);
     let response = streamed(call.server_streams, &call.response);
-    format!("\n### {}\n\n{}\n\nTakes {request}, answers {response}.\n", call.name, call.comment)
+    format!("\n### {}\n\n{}\n\nTakes {request}, answers {response}.\n{}\n", call.name, call.comment, rules(call))
+}
+
+/// Returns a sentence with the method's options.
+fn rules(call: &Call) -> String {
+    let method = METHODS.iter().find(|method| method.name == call.name).expect("rules of each method");
+    let mut rules = vec![format!("`{}`", method.kind.as_str_name()), format!("`{}`", method.scope.as_str_name())];
+    if method.resume != Resume::Unspecified {
+        rules.push(format!("`{}`", method.resume.as_str_name()));
+    }
+    if method.frame_field.is_some() {
+        rules.push("also a session frame".to_owned());
+    }
+    if method.feature_level > FeatureLevel::FIRST {
+        rules.push(format!("from feature level {} on", method.feature_level));
+    }
+    format!("{}: {}.", link("MethodRules"), rules.join(", "))
 }
 
 fn told_type(name: &str, declared: &Declared) -> String {

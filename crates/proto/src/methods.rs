@@ -1,0 +1,117 @@
+//! The methods of the public API, as their options in the proto files describe them.
+//!
+//! The build generates [`METHODS`], the implementations of [`Call`] and [`Framed`], and the macros `for_each_service!`,
+//! `for_each_unary!`, `for_each_stream!` and `for_each_frame!`. Gateways, hosts and the Rust client use these and have no
+//! list of methods of their own.
+
+use conclave_types::FeatureLevel;
+use prost::Message;
+
+pub use crate::v1::method_rules::{Kind, Resume, Scope};
+use crate::v1::{self, client_frame, server_frame};
+
+/// The rules of one method.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Method {
+    /// Such as `SendItems`.
+    pub name: &'static str,
+    /// Such as `/conclave.v1.QueueService/SendItems`.
+    pub path: &'static str,
+    pub kind: Kind,
+    pub scope: Scope,
+    pub resume: Resume,
+    /// The level that it came with.
+    pub feature_level: FeatureLevel,
+    /// Numbers of fields of the request, for a gateway that does not decode it.
+    pub request_id_field: Option<u32>,
+    pub at_most_once_field: Option<u32>,
+    /// Number of its field in both frames; none if the method is no session frame.
+    pub frame_field: Option<u32>,
+}
+
+/// The request of a method.
+pub trait Call: Message + Default + 'static {
+    /// The response, or one element of the response stream.
+    type Response: Message + Default + 'static;
+
+    const METHOD: Method;
+
+    /// Returns field 1, the name of the resource; empty if the method has none.
+    fn resource(&self) -> &str;
+
+    /// Returns the request id; empty if it is not set or the method has none.
+    fn request_id(&self) -> &str {
+        ""
+    }
+
+    /// Returns the field of the request id, if the method has one.
+    fn request_id_mut(&mut self) -> Option<&mut String> {
+        None
+    }
+
+    /// Makes a stream's request ask only for events after this revision. Does nothing for streams without a history.
+    fn resume_after(&mut self, _revision: u64) {}
+}
+
+/// A request that is also a session frame.
+pub trait Framed: Call {
+    fn into_body(self) -> client_frame::Body;
+
+    fn reply(response: Self::Response) -> server_frame::Body;
+
+    /// Returns none for the reply of another method.
+    fn response_of(reply: server_frame::Body) -> Option<Self::Response>;
+}
+
+impl Method {
+    pub fn by_path(path: &str) -> Option<&'static Method> {
+        METHODS.iter().find(|method| method.path == path)
+    }
+}
+
+include!(concat!(env!("OUT_DIR"), "/methods.rs"));
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_are_read_from_the_options() {
+        let expected = Method {
+            name: "ReceiveItems",
+            path: "/conclave.v1.QueueService/ReceiveItems",
+            kind: Kind::Receive,
+            scope: Scope::QueuesReceive,
+            resume: Resume::Unspecified,
+            feature_level: FeatureLevel::FIRST,
+            request_id_field: Some(7),
+            at_most_once_field: Some(8),
+            frame_field: Some(61),
+        };
+        assert_eq!(Method::by_path(expected.path), Some(&expected));
+        assert_eq!(Method::by_path("/conclave.v1.QueueService/Unknown"), None);
+    }
+
+    #[test]
+    fn no_method_needs_a_level_that_this_version_does_not_understand() {
+        for method in METHODS {
+            assert!(method.feature_level <= FeatureLevel::LATEST, "{}: raise FeatureLevel::LATEST", method.name);
+        }
+    }
+
+    #[test]
+    fn resumed_document_stream_does_not_create_the_document() {
+        let mut request = v1::OpenDocumentRequest { create: Some(true), ..Default::default() };
+        request.resume_after(7);
+        assert_eq!((request.after_revision, request.create), (7, Some(false)));
+    }
+
+    #[test]
+    fn reply_has_the_revision_of_its_response() {
+        let response = v1::GetQueueResponse { queue: None, revision: 9 };
+        let reply = v1::GetQueueRequest::reply(response.clone());
+        assert_eq!(revision_of(&reply), 9);
+        assert_eq!(v1::GetRoomRequest::response_of(reply.clone()), None);
+        assert_eq!(v1::GetQueueRequest::response_of(reply), Some(response));
+    }
+}
