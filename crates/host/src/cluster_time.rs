@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use conclave_types::{Clock, Timestamp};
 
-use crate::shard_time::VoterClocks;
+use crate::shard::time::VoterClocks;
 
 pub struct ClusterTime {
     own: Arc<dyn Clock>,

@@ -7,8 +7,12 @@
 
 mod admission;
 mod admitted;
+pub mod autosave;
+pub mod awareness;
 mod change;
+pub mod compactor;
 mod describe;
+pub mod edits;
 mod join;
 pub mod pages;
 mod restore;
@@ -28,7 +32,7 @@ use conclave_types::{Clocks, DocumentPath, ParticipantName, RoomUid};
 use parking_lot::Mutex;
 
 use crate::faults::{self, Fault};
-use crate::leadership::Leading;
+use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
 pub use admission::Pushing;

@@ -9,7 +9,7 @@ use conclave_types::RoomName;
 use tonic::Status;
 use tracing::error;
 
-use crate::proposer::Unproposed;
+use crate::shard::proposer::Unproposed;
 
 /// When the client of an overloaded shard may come again: a few entries later.
 pub const OVERLOADED_RETRY: Duration = Duration::from_millis(100);

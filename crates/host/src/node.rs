@@ -3,6 +3,9 @@
 //! Crash between any two lines: a replica is recorded durably before its group opens, so a restart finds every group
 //! that may have voted; groups open from the record without waiting for the metadata group.
 
+pub(crate) mod admin;
+mod metrics;
+mod registry;
 mod shards;
 
 use std::collections::BTreeSet;
@@ -37,15 +40,19 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tracing::{error, info, warn};
 
-use crate::admin::Admin;
-use crate::broken_off::BrokenOff;
+use crate::api::PublicApi;
+use crate::api::broken_off::BrokenOff;
+use crate::api::shed::Shed;
 use crate::cluster_time::ClusterTime;
-use crate::readiness::Observer;
-use crate::service::{PublicApi, Serving};
+use crate::maintenance::membership;
+use crate::maintenance::readiness;
+use crate::maintenance::readiness::Observer;
+use crate::maintenance::reclaim;
+use crate::maintenance::scrub;
+use crate::node::admin::Admin;
+use crate::serving::Serving;
 use crate::shard::Shard;
-use crate::shed::Shed;
 use crate::workers::{Blocking, Workers};
-use crate::{membership, metrics, readiness, reclaim, scrub};
 use shards::{HeardHosts, ShardKeeper};
 
 /// Streams of one gateway connection: every session is one.

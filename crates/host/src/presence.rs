@@ -28,12 +28,12 @@ use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId, Ti
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-use crate::admit;
+use crate::events::hub::{About, Audience, Channel, Holder, Hub, Listener, ParticipantUid, Published};
 use crate::faults::Fault;
-use crate::hub::{About, Audience, Channel, Holder, Hub, Listener, ParticipantUid, Published};
-use crate::leadership::Leading;
-use crate::reads::Page;
-use crate::shard_time::ShardTime;
+use crate::fields;
+use crate::page::Page;
+use crate::shard::leadership::Leading;
+use crate::shard::time::ShardTime;
 
 use lease::Lease;
 use room::{Attached, Change, ChangeKind, RoomPresence};
@@ -121,7 +121,7 @@ impl Presence {
         room_name: &RoomName,
         request: &v1::ListParticipantsRequest,
     ) -> Result<v1::ListParticipantsResponse, Fault> {
-        let size = admit::page_size(request.page_size)?;
+        let size = fields::page_size(request.page_size)?;
         let after = match request.page_token.as_str() {
             "" => None,
             token => Some(

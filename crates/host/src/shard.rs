@@ -1,5 +1,15 @@
 //! One shard's replica on this host: its group, its tables, and its leadership while it has one.
 
+pub mod intake;
+pub mod leader_clock;
+pub mod leadership;
+pub mod level;
+pub mod machine;
+pub mod proposer;
+pub mod streams;
+pub mod tables;
+pub mod time;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,17 +25,17 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, info, warn};
 
-use crate::autosave::{self, Edited};
-use crate::compactor::{self, Marks};
+use crate::documents::autosave::{self, Edited};
+use crate::documents::compactor::{self, Marks};
 use crate::faults::{self, Fault};
-use crate::intake::Intake;
-use crate::leadership::{Leading, Surroundings};
-use crate::level::AgreedLevel;
-use crate::machine::{MachineSignals, ShardMachine};
-use crate::proposer::Unproposed;
-use crate::queue_counts::{QueueFigures, Takers};
-use crate::shard_time::{ShardTime, VoterClocks, skewed_ms};
-use crate::tables::EngineTables;
+use crate::queues::counts::{QueueFigures, Takers};
+use crate::shard::intake::Intake;
+use crate::shard::leadership::{Leading, Surroundings};
+use crate::shard::level::AgreedLevel;
+use crate::shard::machine::{MachineSignals, ShardMachine};
+use crate::shard::proposer::Unproposed;
+use crate::shard::tables::EngineTables;
+use crate::shard::time::{ShardTime, VoterClocks, skewed_ms};
 use crate::workers::Workers;
 
 #[cfg(test)]

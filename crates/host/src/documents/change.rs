@@ -21,8 +21,8 @@ use tokio::sync::OwnedMutexGuard;
 use super::join::{Whole, unreadable};
 use super::{Documents, Pushing, find, open};
 use crate::faults::Fault;
-use crate::leadership::Leading;
 use crate::shard::Shard;
+use crate::shard::leadership::Leading;
 
 /// Documents whose clients are remembered; when there are more, those that nobody changes now get another.
 const MAX_WRITERS: usize = 1_024;

@@ -12,9 +12,9 @@ use conclave_types::{DocumentPath, RoomName};
 use super::join::{Whole, unreadable};
 use super::pages::{Page, Part, Source, outdated};
 use super::{find, versions};
-use crate::admit;
 use crate::faults::Fault;
-use crate::reads::InRoom;
+use crate::fields;
+use crate::rooms::InRoom;
 use crate::shard::{Shard, broken};
 
 /// Documents read at once while a page is gathered.
@@ -79,7 +79,7 @@ pub async fn list(
     request: v1::ListDocumentsRequest,
 ) -> Result<Body, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let size = admit::page_size(request.page_size)?;
+    let size = fields::page_size(request.page_size)?;
     let mut after = match request.page_token.as_str() {
         "" => None,
         token => Some(
@@ -89,7 +89,7 @@ pub async fn list(
         ),
     };
     let view = shard.snapshot();
-    let tables = crate::tables::EngineTables(&*view);
+    let tables = crate::shard::tables::EngineTables(&*view);
     let mut listed = Vec::new();
     loop {
         let step = read::list_documents(&tables, shard.group_id(), at.uid, after, LIST_STEP).map_err(broken)?;

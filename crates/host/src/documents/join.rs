@@ -15,8 +15,8 @@ use conclave_types::{Clocks, DocumentNumber, GroupId, ParticipantName, Revision,
 use tracing::error;
 
 use crate::faults::Fault;
+use crate::shard::tables::EngineTables;
 use crate::shard::{Shard, broken};
-use crate::tables::EngineTables;
 
 /// Documents up to here are read and cut at once.
 const INLINE_BYTES: u64 = 32 << 10;

@@ -26,9 +26,9 @@ use super::change::client;
 use super::find;
 use super::join::{Whole, unreadable};
 use super::versions::{optional, state};
-use crate::admit;
 use crate::faults::{self, Fault};
-use crate::leadership::Leading;
+use crate::fields;
+use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
 /// What a document is to read as.
@@ -81,7 +81,7 @@ pub async fn restore(
     path: DocumentPath,
     request: v1::RestoreDocumentRequest,
 ) -> Result<v1::RestoreDocumentResponse, Fault> {
-    let (wanted, request_id) = (Wanted::of(request.target)?, admit::request_id(&request.request_id)?);
+    let (wanted, request_id) = (Wanted::of(request.target)?, fields::request_id(&request.request_id)?);
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
     shard.ready_to_read(Consistency::Linearizable.into()).await?;
     let restoring = Restoring { shard, leading, claims, room, path, request_id };

@@ -16,8 +16,8 @@ use prost::Message;
 
 use super::find;
 use super::join::{Whole, unreadable};
-use crate::admit;
 use crate::faults::Fault;
+use crate::fields;
 use crate::shard::{Shard, broken};
 
 /// A version is of what the document holds when the command is applied; its size is what this replica sees now.
@@ -56,7 +56,7 @@ pub async fn list(
     request: v1::ListDocumentVersionsRequest,
 ) -> Result<v1::ListDocumentVersionsResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let size = admit::page_size(request.page_size)?;
+    let size = fields::page_size(request.page_size)?;
     let before = match request.page_token.as_str() {
         "" => u64::MAX,
         token => token.parse().map_err(|_| Fault::field_invalid("page_token", "is not one that a list returned"))?,

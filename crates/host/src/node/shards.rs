@@ -16,11 +16,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
-use crate::level::AgreedLevel;
-use crate::registry;
-use crate::service::{Serving, Unopened};
+use crate::node::registry;
+use crate::serving::{Serving, Unopened};
+use crate::shard::level::AgreedLevel;
+use crate::shard::time::VoterClocks;
 use crate::shard::{Shard, ShardSeed, VoterClocksOf};
-use crate::shard_time::VoterClocks;
 use crate::workers::Workers;
 
 /// How long the preferred leader of a new shard has to give it its members before another replica does.

@@ -13,8 +13,8 @@ use conclave_types::limits::{
 use conclave_types::{ParticipantName, SessionId};
 
 use super::room::{AttachError, Attacher, Attaching};
+use crate::events::hub::ParticipantUid;
 use crate::faults::Fault;
-use crate::hub::ParticipantUid;
 
 pub fn attaching(
     claims: &Claims,

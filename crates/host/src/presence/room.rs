@@ -23,7 +23,7 @@ use conclave_types::limits::MAX_PARTICIPANTS;
 use conclave_types::{ParticipantName, SessionId, Timestamp};
 
 use super::lease::Lease;
-use crate::hub::{Holder, ParticipantUid};
+use crate::events::hub::{Holder, ParticipantUid};
 
 /// At most ten batches a second to each watcher, however busy the room is.
 pub const BATCH_INTERVAL_MS: u64 = 100;

@@ -8,8 +8,8 @@ use conclave_types::{RoomNumber, Slot};
 use prost::Message;
 
 use super::*;
-use crate::hub::{Listener, Listening, Taken};
-use crate::shard_time::moved::{MovedClock, time};
+use crate::events::hub::{Listener, Listening, Taken};
+use crate::shard::time::moved::{MovedClock, time};
 
 const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const ADA: SessionId = SessionId([1; 16]);

@@ -1,0 +1,57 @@
+//! `SessionService`.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use conclave_proto::limits;
+use conclave_proto::received::session_service_server::SessionService;
+use conclave_proto::received::{ReceivedBody, ReceivedFrame};
+use conclave_proto::resource::RoomPath;
+use conclave_proto::v1;
+use conclave_proto::v1::client_frame::Body as Asked;
+use conclave_proto::v1::server_frame::Body;
+use futures::Stream;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::{Located, PublicApi};
+use crate::api::session::{Session, attach, outbound};
+use crate::faults::{self, Fault};
+
+#[tonic::async_trait]
+impl SessionService for PublicApi {
+    type ConnectStream = Pin<Box<dyn Stream<Item = Result<v1::ServerFrame, Status>> + Send>>;
+
+    async fn connect(
+        &self,
+        request: Request<Streaming<ReceivedFrame>>,
+    ) -> Result<Response<Self::ConnectStream>, Status> {
+        let claims = Arc::new(self.serving.claims(request.metadata())?);
+        let mut inbound = request.into_inner();
+        let first = inbound.message().await.map_err(|status| faults::inbound(&status))?;
+        let Some(ReceivedFrame { body: Some(ReceivedBody::Asked(first)), .. }) = first else {
+            return Err(Fault::hello_expected().into());
+        };
+        let Asked::Hello(hello) = *first else { return Err(Fault::hello_expected().into()) };
+        let RoomPath { room } = hello.room.parse::<RoomPath>().map_err(Fault::from)?;
+        let Located { shard, leading, name, uid } = self.locate(&claims, room).await?;
+        let secrets = self.serving.secrets()?;
+        let (attachment, welcome) = attach(&shard, &leading, &claims, &secrets, name, uid, hello).await?;
+
+        let (outbound, replies) = outbound();
+        let welcome = v1::ServerFrame { body: Some(Body::Welcome(welcome)), ..Default::default() };
+        if outbound.try_send(welcome).is_err() {
+            return Err(Fault::internal("welcome").into());
+        }
+        let session = Session::new(shard.clone(), leading, claims, attachment, outbound);
+        shard.spawn(session.run(Box::pin(inbound)));
+        Ok(Response::new(Box::pin(replies)))
+    }
+
+    async fn get_limits(
+        &self,
+        request: Request<v1::GetLimitsRequest>,
+    ) -> Result<Response<v1::GetLimitsResponse>, Status> {
+        self.serving.claims(request.metadata())?;
+        Ok(Response::new(limits::told()))
+    }
+}

@@ -1,0 +1,203 @@
+//! Looks at this host again and again, and serves what it finds at `/ready`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_cluster::{ClusterTable, Replica};
+use conclave_raft::{Group, GroupStatus, Leadership, PeerAddress};
+use conclave_transport::PeerClocks;
+use conclave_types::{Clock, GroupId, NodeUuid, ReplicaId};
+use http::StatusCode;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tracing::info;
+
+use super::{HostView, MetAt, ReplicaView, decide};
+use crate::node::admin::Admin;
+
+/// Where the page is found.
+const PATH: &str = "/ready";
+/// Time between two looks at the host.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after which a host that sends nothing counts as silent. A leader and its followers tell each other their clocks every
+/// second.
+const HEARD_WITHIN: Duration = Duration::from_secs(5);
+
+/// Adds the page to what a listener serves: 200 when nothing is missing, else 503 and a line that says what.
+pub fn add_page(mut routes: Routes, missing: watch::Receiver<Option<String>>) -> Routes {
+    let page = axum::routing::get(move || async move {
+        let missing = missing.borrow().clone();
+        answer(missing)
+    });
+    let router = routes.axum_router_mut();
+    *router = std::mem::take(router).route(PATH, page);
+    routes
+}
+
+fn answer(missing: Option<String>) -> (StatusCode, String) {
+    match missing {
+        None => (StatusCode::OK, "ready\n".to_owned()),
+        Some(missing) => (StatusCode::SERVICE_UNAVAILABLE, missing + "\n"),
+    }
+}
+
+/// Everything from which a host learns whether it is ready.
+pub struct Observer {
+    pub admin: Arc<Admin>,
+    /// Say which hosts were heard, and when.
+    pub clocks: Arc<PeerClocks>,
+    pub clock: Arc<dyn Clock>,
+}
+
+impl Observer {
+    /// Publishes what is missing until the host stops.
+    pub async fn run(self, missing: watch::Sender<Option<String>>, keep: CancellationToken) {
+        let mut met_at = MetAt::new();
+        loop {
+            let (present, found) = decide(&self.view(), &met_at, self.clock.monotonic());
+            met_at = present;
+            let before = missing.send_replace(found.clone());
+            match found {
+                None if before.is_some() => info!("this host is ready"),
+                Some(missing) if before.is_none() => info!(missing, "this host is not ready any more"),
+                _ => {}
+            }
+            if keep.run_until_cancelled(sleep(LOOK_INTERVAL)).await.is_none() {
+                return;
+            }
+        }
+    }
+
+    fn view(&self) -> HostView {
+        let Admin { node, store, serving, engine, .. } = &*self.admin;
+        let table = serving.table.borrow().clone();
+        let listing = table.filter(|table| table.node(*node).is_some_and(|known| known.store == *store));
+        HostView { replicas: listing.map(|table| self.replicas(&table)), takes_writes: engine.pressure() < 1.0 }
+    }
+
+    fn replicas(&self, table: &ClusterTable) -> BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>> {
+        let Admin { node, store, serving, cluster, .. } = &*self.admin;
+        let open = serving.shards.read().clone();
+        let heard = self.heard_nodes();
+        // A replica that was handed out for a store that is lost is nowhere.
+        let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
+            let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
+            let status = |found: &Group| GroupStatus { committed: found.cluster_committed(), ..found.status() };
+            ((group, listed.replica), found.map(|found| replica_view(&status(found), &heard)))
+        };
+        let metadata = table.meta_replica_of(*node);
+        let metadata = metadata.map(|listed| view(GroupId::META, listed, cluster.meta_group()));
+        let shards = table
+            .shards_of(*node)
+            .map(|(id, _, listed)| view(id.group(), listed, open.get(&id).map(|shard| shard.group())));
+        metadata.into_iter().chain(shards).collect()
+    }
+
+    /// The other hosts that sent something lately.
+    fn heard_nodes(&self) -> BTreeSet<NodeUuid> {
+        let now = self.clock.monotonic();
+        let readings = self.clocks.readings().into_iter();
+        readings.filter(|(_, at)| now.saturating_sub(at.heard) < HEARD_WITHIN).map(|(node, _)| node).collect()
+    }
+}
+
+fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView {
+    let is_heard = |peer: &PeerAddress| peer.node.is_some_and(|node| heard.contains(&node));
+    let voters = status.voters.iter();
+    let present = voters.filter(|(id, peer)| **id == status.replica || is_heard(peer)).count();
+    let hears_majority = match &status.leadership {
+        // Entries come from the leader alone, and followers need not be connected to each other.
+        Leadership::Follower { leader: Some((_, peer)), .. } => is_heard(peer),
+        Leadership::Follower { leader: None, .. } | Leadership::Leader { .. } | Leadership::Stopped => {
+            2 * present > status.voters.len()
+        }
+    };
+    let entries_behind = status.committed.map(|committed| committed.saturating_sub(status.applied.unwrap_or_default()));
+    ReplicaView {
+        has_stopped: status.fatal.is_some(),
+        has_vote: status.voters.contains_key(&status.replica) && !status.changing,
+        hears_majority,
+        entries_behind,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(number: u64) -> NodeUuid {
+        NodeUuid([number as u8; 16])
+    }
+
+    /// Replica 1 of a group with these voters; each is on the node of its number.
+    fn status(voters: &[u64]) -> GroupStatus {
+        let member = |id: &u64| (ReplicaId(*id), PeerAddress { node: Some(node(*id)), address: String::new() });
+        GroupStatus {
+            group: GroupId(1),
+            replica: ReplicaId(1),
+            leadership: Leadership::Follower { term: 1, leader: None },
+            term: 1,
+            last: Some(90),
+            committed: Some(80),
+            applied: Some(50),
+            purged: None,
+            changing: false,
+            voters: voters.iter().map(member).collect(),
+            learners: BTreeMap::new(),
+            matched: BTreeMap::new(),
+            fatal: None,
+        }
+    }
+
+    fn heard(nodes: &[u64]) -> BTreeSet<NodeUuid> {
+        nodes.iter().map(|number| node(*number)).collect()
+    }
+
+    #[test]
+    fn a_follower_without_a_leader_is_seen_with_its_vote_and_what_it_lacks() {
+        let expected =
+            ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(30) };
+        assert_eq!(replica_view(&status(&[1, 2, 3]), &heard(&[3])), expected);
+    }
+
+    #[test]
+    fn a_majority_is_heard_when_more_than_half_of_the_voters_are_here_or_were_heard() {
+        let cases: [(&[u64], &[u64], bool); 6] = [
+            (&[1], &[], true),
+            (&[1, 2], &[], false),
+            (&[1, 2], &[2], true),
+            (&[1, 2, 3], &[], false),
+            (&[1, 2, 3], &[9], false),
+            (&[1, 2, 3, 4], &[3], false),
+        ];
+        for (voters, nodes, hears_majority) in cases {
+            assert_eq!(replica_view(&status(voters), &heard(nodes)).hears_majority, hears_majority, "{voters:?}");
+        }
+    }
+
+    #[test]
+    fn a_follower_hears_the_majority_when_it_hears_its_leader() {
+        let leader = Some((ReplicaId(3), PeerAddress { node: Some(node(3)), address: String::new() }));
+        let leadership = Leadership::Follower { term: 1, leader };
+        let follower = GroupStatus { leadership, ..status(&[1, 2, 3, 4, 5]) };
+        assert!(replica_view(&follower, &heard(&[3])).hears_majority, "the other followers are not connected to it");
+        assert!(!replica_view(&follower, &heard(&[2, 4, 5])).hears_majority, "no entries come");
+    }
+
+    #[test]
+    fn a_learner_and_a_voter_of_a_change_under_way_have_no_vote_yet() {
+        assert!(!replica_view(&status(&[2, 3]), &heard(&[])).has_vote);
+        let changing = GroupStatus { changing: true, ..status(&[1, 2, 3]) };
+        assert!(!replica_view(&changing, &heard(&[])).has_vote);
+    }
+
+    #[test]
+    fn the_page_answers_503_with_a_line_while_something_is_missing() {
+        assert_eq!(answer(None), (StatusCode::OK, "ready\n".to_owned()));
+        let expected = (StatusCode::SERVICE_UNAVAILABLE, "replicas behind: shard 3\n".to_owned());
+        assert_eq!(answer(Some("replicas behind: shard 3".to_owned())), expected);
+    }
+}

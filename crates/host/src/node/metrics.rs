@@ -1,0 +1,175 @@
+//! What a host counts: as text for Prometheus on its internal listener, and for a collector.
+//!
+//! Made whenever it is asked for, from the host's status, where nothing is counted twice, and from what the leaders of
+//! shards count of their queues. Of the tables only the one record is read that each led shard has of itself. It shows
+//! numbers only, so it needs no proof of the cluster token.
+
+use conclave_proto::internal::v1::{EngineStatus, GetHostStatusResponse, ShardStatus};
+use conclave_storage::Family;
+use conclave_telemetry::metric::{LabelValue, Metric};
+use conclave_telemetry::metrics::*;
+use conclave_telemetry::{Figures, Source, page, process};
+use tonic::service::Routes;
+
+use crate::node::admin::Admin;
+use crate::queues::counts::QueueFigures;
+
+/// Adds the page to what a listener serves.
+pub fn add_page(mut routes: Routes, admin: Admin) -> Routes {
+    let page = axum::routing::get(move || async move { page::response(&Figures::of(&admin)) });
+    let router = routes.axum_router_mut();
+    *router = std::mem::take(router).route(page::PATH, page);
+    routes
+}
+
+impl Source for Admin {
+    fn read(&self, figures: &mut Figures) {
+        add_status(figures, &self.status());
+        for queues in self.queue_figures() {
+            add_queues(figures, &queues);
+        }
+        figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
+        self.serving.instruments.read(figures);
+        process::read(figures);
+    }
+}
+
+fn add_status(figures: &mut Figures, status: &GetHostStatusResponse) {
+    figures.set(&REPLICAS, status.shards.len() as u64);
+    figures.set(&LEADERSHIPS, status.shards.iter().filter(|replica| replica.leading).count() as u64);
+    figures.set(&STORE_NUMBER, status.store.into());
+    figures.set(&STORES_CONDEMNED, status.store.saturating_sub(1).into());
+    figures.set(&REBUILDS, status.rebuilds);
+    for replica in &status.shards {
+        add_replica(figures, replica);
+    }
+    add_engine(figures, &status.engine.clone().unwrap_or_default());
+}
+
+fn add_replica(figures: &mut Figures, replica: &ShardStatus) {
+    let last = replica.last_index.unwrap_or_default();
+    let applied = replica.applied_index.unwrap_or_default();
+    let lines: [(&Metric, u64); 7] = [
+        (&REPLICA_LEADING, replica.leading.into()),
+        (&REPLICA_STOPPED, replica.stopped_reason.is_some().into()),
+        (&REPLICA_VOTERS, replica.voters.len() as u64),
+        (&REPLICA_TERM, replica.term),
+        (&REPLICA_APPLIED, applied),
+        (&REPLICA_BEHIND, last.saturating_sub(applied)),
+        (&REPLICA_LOG, last.saturating_sub(replica.purged_index.unwrap_or_default())),
+    ];
+    for (metric, value) in lines {
+        figures.set_by(metric, LabelValue::Number(replica.shard), value);
+    }
+}
+
+fn add_engine(figures: &mut Figures, engine: &EngineStatus) {
+    figures.set(&LOG_SYNCS, engine.syncs);
+    figures.set(&WAL_WRITTEN, engine.wal_bytes);
+    for family in &engine.families {
+        // The engine's own name for it, which lives as long as the program.
+        let Some(known) = Family::ALL.into_iter().find(|known| known.name() == family.name) else { continue };
+        let label = LabelValue::Name(known.name());
+        figures.set_by(&STORE_OPERATIONS, label, family.operations);
+        figures.set_by(&STORE_WRITTEN, label, family.written_bytes);
+        figures.set_by(&STORE_TABLES, label, family.table_bytes);
+    }
+}
+
+fn add_queues(figures: &mut Figures, QueueFigures { shard, tally, takers, backlog }: &QueueFigures) {
+    let lines: [(&Metric, u64); 15] = [
+        (&ITEMS_SENT, tally.sent),
+        (&ITEMS_DELIVERED, tally.delivered),
+        (&ITEMS_ACKED, tally.acked),
+        (&ITEMS_GIVEN_BACK, tally.given_back),
+        (&ITEMS_REJECTED, tally.rejected),
+        (&LEASES_ENDED, tally.ended.leases),
+        (&ITEMS_EXPIRED, tally.ended.lives),
+        (&ITEMS_DEAD, tally.ended.deaths),
+        (&RECEIVERS_WAITING, takers.waiting),
+        (&RECEIVERS_FULL, takers.full),
+        (&DELIVERY_STREAMS, takers.streams),
+        (&BACKLOG_READY, backlog.ready),
+        (&BACKLOG_LEASED, backlog.leased),
+        (&BACKLOG_DELAYED, backlog.delayed),
+        (&BACKLOG_DEAD, backlog.dead),
+    ];
+    for (metric, value) in lines {
+        figures.set_by(metric, LabelValue::Number(*shard), value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_proto::internal::v1::FamilyStatus;
+    use conclave_room::{Backlog, Endings};
+    use conclave_telemetry::instruments::HostInstruments;
+
+    use super::*;
+    use crate::queues::counts::{Takers, Tally};
+
+    #[test]
+    fn what_the_host_knows_shows() {
+        let replica = |shard, leading, stopped: Option<&str>| ShardStatus {
+            shard,
+            leading,
+            stopped_reason: stopped.map(str::to_owned),
+            last_index: Some(9),
+            applied_index: Some(7),
+            purged_index: Some(4),
+            ..ShardStatus::default()
+        };
+        let shards = vec![replica(0, true, None), replica(3, false, Some("an entry nobody understands"))];
+        let families =
+            vec![FamilyStatus { name: "log".to_owned(), operations: 21, written_bytes: 22, table_bytes: 23 }];
+        let engine = Some(EngineStatus { syncs: 24, wal_bytes: 25, families });
+        let status =
+            GetHostStatusResponse { shards, engine, store: 3, rebuilds: 7, ..GetHostStatusResponse::default() };
+        let ended = Endings { leases: 11, lives: 12, deaths: 13 };
+        let tally = Tally { sent: 5, delivered: 4, acked: 3, given_back: 2, rejected: 1, ended };
+        let takers = Takers { waiting: 6, full: 7, streams: 8 };
+        let mut figures = Figures::default();
+        add_status(&mut figures, &status);
+        let backlog = Backlog { ready: 31, leased: 32, delayed: 33, dead: 34 };
+        add_queues(&mut figures, &QueueFigures { shard: 9, tally, takers, backlog });
+        figures.set(&STORE_PRESSURE, 0);
+        HostInstruments::default().read(&mut figures);
+        process::read(&mut figures);
+        let page = page::text(&figures);
+        let shows = |line: &str| assert!(page.lines().any(|found| found == line), "{line} is missing in\n{page}");
+        shows("conclave_replicas 2");
+        shows("conclave_leaderships 1");
+        shows("conclave_replica_stopped{shard=\"0\"} 0");
+        shows("conclave_replica_stopped{shard=\"3\"} 1");
+        shows("conclave_replica_entries_applied_total{shard=\"0\"} 7");
+        shows("conclave_replica_entries_waiting{shard=\"0\"} 2");
+        shows("conclave_replica_entries_kept{shard=\"0\"} 5");
+        shows("conclave_store_number 3");
+        shows("conclave_stores_condemned_total 2");
+        shows("conclave_rebuilds_total 7");
+        shows("conclave_store_operations_total{family=\"log\"} 21");
+        shows("conclave_store_written_bytes_total{family=\"log\"} 22");
+        shows("conclave_store_tables_bytes{family=\"log\"} 23");
+        shows("conclave_log_syncs_total 24");
+        shows("conclave_wal_bytes_total 25");
+        shows("conclave_queue_items_sent_total{shard=\"9\"} 5");
+        shows("conclave_queue_items_delivered_total{shard=\"9\"} 4");
+        shows("conclave_queue_items_acked_total{shard=\"9\"} 3");
+        shows("conclave_queue_items_given_back_total{shard=\"9\"} 2");
+        shows("conclave_queue_items_rejected_total{shard=\"9\"} 1");
+        shows("conclave_queue_leases_ended_total{shard=\"9\"} 11");
+        shows("conclave_queue_items_expired_total{shard=\"9\"} 12");
+        shows("conclave_queue_items_dead_total{shard=\"9\"} 13");
+        shows("conclave_queue_receivers_waiting{shard=\"9\"} 6");
+        shows("conclave_queue_receivers_full{shard=\"9\"} 7");
+        shows("conclave_queue_delivery_streams{shard=\"9\"} 8");
+        shows("conclave_queue_backlog_ready{shard=\"9\"} 31");
+        shows("conclave_queue_backlog_leased{shard=\"9\"} 32");
+        shows("conclave_queue_backlog_delayed{shard=\"9\"} 33");
+        shows("conclave_queue_backlog_dead{shard=\"9\"} 34");
+        let sections = [&REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &PROCESS];
+        let promised: Vec<_> = sections.iter().flat_map(|section| section.metrics).map(|metric| metric.name).collect();
+        let shown: Vec<_> = figures.families().map(|family| family.metric.name).collect();
+        assert!(promised.iter().all(|name| shown.contains(name)) && shown.len() == promised.len(), "{shown:?}");
+    }
+}

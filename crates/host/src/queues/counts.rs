@@ -1,0 +1,158 @@
+//! What the leader of a shard sees happen to the items of its queues, counted for the page of metrics.
+//!
+//! By shard alone: rooms and queues are as many as clients like. Counted from commands and their outcomes, and from what
+//! an entry says has ended. A command that is sent again and answered from memory looks like the first and counts again.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use conclave_room::operation::{LeaseItems, NackDeliveries, SendItems};
+use conclave_room::{Backlog, DeliveryResult, Endings, Operation, Outcome};
+
+use crate::shard::leadership::Leading;
+
+/// Sums over the queues of a shard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tally {
+    pub sent: u64,
+    pub delivered: u64,
+    /// Those that were taken at most once among them.
+    pub acked: u64,
+    pub given_back: u64,
+    pub rejected: u64,
+    pub ended: Endings,
+}
+
+/// What a command asks for, kept while it is applied.
+#[derive(Debug, Clone, Copy)]
+pub enum Deed {
+    Send {
+        items: usize,
+    },
+    Lease,
+    Take,
+    Ack,
+    GiveBack,
+    Reject,
+    /// Nothing that is counted.
+    Other,
+}
+
+impl Deed {
+    /// Of each outcome of an operation.
+    pub fn of(operation: &Operation) -> Self {
+        match operation {
+            Operation::SendItems(SendItems { items, .. }) => Deed::Send { items: items.len() },
+            Operation::SendRun(_) => Deed::Send { items: 1 },
+            Operation::LeaseItems(LeaseItems { take: false, .. }) => Deed::Lease,
+            Operation::LeaseItems(LeaseItems { take: true, .. }) => Deed::Take,
+            Operation::AckDeliveries(_) => Deed::Ack,
+            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => Deed::GiveBack,
+            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => Deed::Reject,
+            _ => Deed::Other,
+        }
+    }
+}
+
+impl Tally {
+    /// Adds what a command did.
+    pub fn count(&mut self, deed: Deed, outcome: &Outcome) {
+        match (deed, outcome) {
+            (Deed::Send { items }, Outcome::Sent { duplicates, .. }) => {
+                self.sent += items.saturating_sub(duplicates.len()) as u64;
+            }
+            (Deed::Lease, Outcome::Leased { deliveries, .. }) => self.delivered += deliveries.len() as u64,
+            (Deed::Take, Outcome::Leased { deliveries, .. }) => {
+                self.delivered += deliveries.len() as u64;
+                self.acked += deliveries.len() as u64;
+            }
+            (Deed::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
+            (Deed::GiveBack, Outcome::Settled { results, .. }) => self.given_back += done(results),
+            (Deed::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
+            _ => {}
+        }
+    }
+
+    /// Adds what ended in an entry.
+    pub fn count_ended(&mut self, ended: Endings) {
+        let Endings { leases, lives, deaths } = &mut self.ended;
+        *leases += ended.leases;
+        *lives += ended.lives;
+        *deaths += ended.deaths;
+    }
+}
+
+fn done(results: &[DeliveryResult]) -> u64 {
+    results.iter().filter(|result| **result == DeliveryResult::Done).count() as u64
+}
+
+/// The sums of one replica, over all its leaderships.
+#[derive(Debug, Default)]
+pub struct QueueCounts {
+    sent: AtomicU64,
+    delivered: AtomicU64,
+    acked: AtomicU64,
+    given_back: AtomicU64,
+    rejected: AtomicU64,
+    leases_ended: AtomicU64,
+    lives_ended: AtomicU64,
+    deaths: AtomicU64,
+}
+
+impl QueueCounts {
+    pub fn add(&self, tally: Tally) {
+        let Tally { sent, delivered, acked, given_back, rejected, ended } = tally;
+        let sums = [
+            (&self.sent, sent),
+            (&self.delivered, delivered),
+            (&self.acked, acked),
+            (&self.given_back, given_back),
+            (&self.rejected, rejected),
+            (&self.leases_ended, ended.leases),
+            (&self.lives_ended, ended.lives),
+            (&self.deaths, ended.deaths),
+        ];
+        for (sum, more) in sums.into_iter().filter(|(_, more)| *more > 0) {
+            sum.fetch_add(more, Ordering::Relaxed);
+        }
+    }
+
+    pub fn tally(&self) -> Tally {
+        let of = |sum: &AtomicU64| sum.load(Ordering::Relaxed);
+        Tally {
+            sent: of(&self.sent),
+            delivered: of(&self.delivered),
+            acked: of(&self.acked),
+            given_back: of(&self.given_back),
+            rejected: of(&self.rejected),
+            ended: Endings { leases: of(&self.leases_ended), lives: of(&self.lives_ended), deaths: of(&self.deaths) },
+        }
+    }
+}
+
+/// Who is there to take items, as the leader sees it now; nobody where the shard is not led.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Takers {
+    /// In the line of their queue.
+    pub waiting: u64,
+    /// Outside of it, because they hold as much as they may.
+    pub full: u64,
+    /// Streams of deliveries that are open.
+    pub streams: u64,
+}
+
+impl Takers {
+    pub fn of(leading: &Leading) -> Self {
+        let (waiting, full) = leading.waiters.counts();
+        Takers { waiting, full, streams: leading.delivery_streams.load(Ordering::Relaxed) }
+    }
+}
+
+/// What the page shows of the queues of one shard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct QueueFigures {
+    pub shard: u32,
+    pub tally: Tally,
+    pub takers: Takers,
+    /// None where the shard is not led.
+    pub backlog: Backlog,
+}

@@ -1,0 +1,72 @@
+//! Records when clients of delivery streams start, resume and disconnect.
+//!
+//! The state machine needs this to count a crash as a failed attempt, but not a change of host or gateway. A host
+//! cannot tell the two apart when a connection breaks. Two others can:
+//!
+//! - The gateway of a `ConsumeItems` stream reports when the client has disconnected.
+//! - A session ends. If its client is still alive, it resumes the session, which revokes the disconnect.
+//!
+//! If the gateway stops together with the client, nobody reports the crash. The next client then receives the
+//! deliveries again with the same attempt numbers.
+
+use conclave_room::operation::RecordStreamEvent;
+use conclave_room::{Command, Operation, Origin, Outcome, StreamEvent, read};
+use conclave_room_wire::refusal::refused;
+use conclave_types::FeatureLevel;
+
+use crate::faults::{self, Fault};
+use crate::queues::consumers::ConsumerId;
+use crate::shard::leadership::Leading;
+use crate::shard::{Shard, broken};
+
+/// Lowest feature level at which all hosts can apply stream events.
+const LEVEL: FeatureLevel = FeatureLevel(2);
+
+/// Records that a client started or resumed a stream. Returns after all deliveries of a crashed client have failed.
+pub async fn record_start(shard: &Shard, leading: &Leading, id: &ConsumerId, is_resumed: bool) -> Result<(), Fault> {
+    let event = if is_resumed { StreamEvent::Resumed } else { StreamEvent::Started };
+    while shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
+        let has_more = record(leading, id, event).await?;
+        if !has_more {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Records that the client of a stream disconnected. Does nothing if the consumer has a newer stream.
+pub async fn record_disconnect(shard: &Shard, leading: &Leading, id: ConsumerId, stream: &str) -> Result<(), Fault> {
+    if shard.feature_level() < LEVEL {
+        return Ok(());
+    }
+    if let Some(placeholder) = leading.consumers.replace(id.clone(), stream) {
+        let _guard = placeholder.alone().await;
+        record(leading, &id, StreamEvent::Disconnected).await?;
+    }
+    Ok(())
+}
+
+/// Records that a consumer without a stream restarted.
+pub async fn record_restart(shard: &Shard, leading: &Leading, id: &ConsumerId) -> Result<(), Fault> {
+    if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
+        record(leading, id, StreamEvent::Disconnected).await?;
+    }
+    record_start(shard, leading, id, false).await
+}
+
+fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
+    let held = read::held_by(&shard.tables(), shard.group_id(), id.room, &id.queue, &id.name);
+    Ok(held.map_err(broken)? > 0)
+}
+
+/// Returns whether the event must be recorded again, because one command cannot end all leases.
+async fn record(leading: &Leading, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
+    let ConsumerId { room, queue, participant, name } = id.clone();
+    let origin = Origin::Call { participant: participant.clone() };
+    let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
+    match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
+        Outcome::Advanced { more } => Ok(more),
+        Outcome::Refused(refusal) => Err(refused(refusal)),
+        other => Err(faults::other_outcome("consume", &other)),
+    }
+}

@@ -1,0 +1,94 @@
+//! The state that the services of one host share: its shards, the cluster's table, and the check of claims.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use conclave_auth::{CLAIMS_HEADER, Claims};
+use conclave_cluster::{ClusterTable, ShardState};
+use conclave_proto::envelope::STREAM_HEADER;
+use conclave_proto::v1::ErrorReason;
+use conclave_telemetry::instruments::HostInstruments;
+use conclave_types::{ReplicaId, RoomName, ShardId, Slot};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+use tonic::metadata::MetadataMap;
+
+use crate::cluster_time::ClusterTime;
+use crate::faults::Fault;
+use crate::secrets::{self, Secrets};
+use crate::shard::Shard;
+
+pub struct Serving {
+    pub shards: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
+    pub table: watch::Receiver<Option<Arc<ClusterTable>>>,
+    pub time: ClusterTime,
+    /// Told whenever a shard begins or ends to be led here.
+    pub leadership_changed: watch::Sender<()>,
+    /// Replicas that are here and could not be opened, and why: the shard is served by its others.
+    pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
+    /// How often a group that this host leads got the voters that the table lists.
+    pub rebuilds: AtomicU64,
+    pub instruments: Arc<HostInstruments>,
+}
+
+/// A replica that could not be opened.
+#[derive(Debug, Clone)]
+pub struct Unopened {
+    pub replica: ReplicaId,
+    pub reason: String,
+}
+
+impl Serving {
+    pub fn secrets(&self) -> Result<Secrets, Fault> {
+        let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
+        let secret = table.secret.bytes().try_into().map_err(|_| Fault::internal("cluster secret"))?;
+        Ok(Secrets::new(secret))
+    }
+
+    /// The shard of a room's name, if it is hosted here and serves.
+    pub fn shard_of(&self, claims: &Claims, room: &RoomName) -> Result<(Arc<Shard>, Slot), Fault> {
+        let slot = conclave_placement::slot(&claims.project, room);
+        let count = self.shard_count()?;
+        Ok((self.shard(conclave_placement::shard_of(slot, count))?, slot))
+    }
+
+    pub fn shard_count(&self) -> Result<u16, Fault> {
+        Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shards.len() as u16)
+    }
+
+    /// A shard that is hosted here. One that the table does not call active yet serves nobody: until then a replica that
+    /// lost its disk could be founded anew.
+    pub fn shard(&self, id: ShardId) -> Result<Arc<Shard>, Fault> {
+        let state = self.table.borrow().as_ref().and_then(|table| table.shard(id)).map(|shard| shard.state);
+        match state {
+            Some(ShardState::Active) => match self.shards.read().get(&id).cloned() {
+                Some(shard) => Ok(shard),
+                None if self.unopened.read().contains_key(&id) => Err(Fault::no_leader()),
+                None => Err(Fault::stale_epoch()),
+            },
+            Some(ShardState::Creating) | None => Err(Fault::no_leader()),
+        }
+    }
+
+    pub fn claims(&self, metadata: &MetadataMap) -> Result<Claims, Fault> {
+        let header = metadata.get_bin(CLAIMS_HEADER).ok_or_else(Fault::token_missing)?;
+        let bytes = header.to_bytes().map_err(|_| Fault::token_invalid())?;
+        let secrets = self.secrets()?;
+        let [earlier, later] = self.time.middle();
+        let opened = secrets.open_claims(&bytes, earlier).or_else(|_| secrets.open_claims(&bytes, later));
+        let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes.len());
+        opened.map_err(|fault| match fault.reason {
+            ErrorReason::TokenExpired if !self.time.may_judge(hosts) => Fault::no_leader(),
+            _ => fault,
+        })
+    }
+
+    /// What the gateway calls a client's stream, at whichever host it goes on; a new name where it calls it nothing.
+    pub fn stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
+        match metadata.get(STREAM_HEADER).and_then(|name| name.to_str().ok()) {
+            Some(name) => Ok(name.to_owned()),
+            None => Ok(secrets::line(self.secrets()?.new_session()?)),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Slows clients' writes while the store is behind with flushes and compactions.
+//!
+//! A write waits in proportion to its bytes, and longer the further the store is behind. So whoever sends much is slowed, a
+//! small write hardly notices, and the rate settles where the store keeps up. The host's own work, votes, heartbeats and
+//! entries of other hosts pass.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_storage::Engine;
+use conclave_telemetry::instruments::HostInstruments;
+
+use crate::shard::proposer::Unproposed;
+
+/// Makes 64 KiB wait 1 ms at a pressure of 0.1, 30 ms at 0.5 and a second at 1.
+const WAIT_MS_PER_BYTE: f64 = 1.0 / 65_536.0;
+const STEEPNESS: f64 = 7.0;
+/// A call that would wait longer is refused. Its client comes again after that time.
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+/// Longest delay that the client of a refused call is told.
+const LONGEST_RETRY: Duration = Duration::from_secs(10);
+
+/// Holds back the writes of a host's clients.
+pub struct Intake {
+    engine: Arc<dyn Engine>,
+    instruments: Arc<HostInstruments>,
+}
+
+impl Intake {
+    pub fn new(engine: Arc<dyn Engine>, instruments: Arc<HostInstruments>) -> Arc<Intake> {
+        Arc::new(Intake { engine, instruments })
+    }
+
+    /// Returns when a call with so many bytes may be proposed, or refuses it.
+    pub async fn admit(&self, bytes: usize) -> Result<(), Unproposed> {
+        let wait = wait_for(bytes, self.engine.pressure());
+        if wait > LONGEST_WAIT {
+            self.instruments.writes_refused.add(1);
+            return Err(Unproposed::Overloaded { retry_after: wait.min(LONGEST_RETRY) });
+        }
+        if !wait.is_zero() {
+            self.instruments.writes_slowed.record_time(wait);
+            tokio::time::sleep(wait).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the time for which a session that has just sent so many bytes is not read.
+    pub fn pause_after(&self, bytes: usize) -> Duration {
+        let pause = wait_for(bytes, self.engine.pressure()).min(LONGEST_WAIT);
+        if !pause.is_zero() {
+            self.instruments.writes_slowed.record_time(pause);
+        }
+        pause
+    }
+}
+
+fn wait_for(bytes: usize, pressure: f64) -> Duration {
+    let wait_ms = bytes as f64 * WAIT_MS_PER_BYTE * (STEEPNESS * pressure.clamp(0.0, 2.0)).exp_m1();
+    // The timer knows no shorter times.
+    if wait_ms < 1.0 { Duration::ZERO } else { Duration::from_secs_f64(wait_ms / 1e3) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_that_keeps_up_slows_nobody() {
+        assert_eq!(wait_for(64 << 20, 0.0), Duration::ZERO);
+    }
+
+    #[test]
+    fn writes_wait_in_proportion_to_their_bytes_and_longer_with_more_pressure() {
+        let (small, large) = (wait_for(64 << 10, 0.5), wait_for(640 << 10, 0.5));
+        assert!(large.abs_diff(10 * small) < Duration::from_micros(1), "{small:?} {large:?}");
+        let waits = [0.1, 0.3, 0.5, 0.7, 0.9, 1.0, 1.5].map(|pressure| wait_for(64 << 10, pressure));
+        assert!(waits.is_sorted() && waits[0] < Duration::from_millis(2) && waits[5] > LONGEST_WAIT, "{waits:?}");
+        assert!(wait_for(256, 1.0) < Duration::from_millis(5), "a small write passes where large ones are refused");
+    }
+}

@@ -1,0 +1,298 @@
+//! Drives the room state machine with a shard's committed entries.
+//!
+//! Between two entries of one `apply` the writes of the first are not in the engine yet, so the second reads through
+//! them. Effects wait for `written`. Where the shard is not led they are dropped, but for what concerns this replica's own
+//! form of documents: that is the compactor's everywhere.
+
+use std::iter::repeat_n;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use conclave_faults::{Bug, planted};
+use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
+use conclave_room::operation::AckDeliveries;
+use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, change_due};
+use conclave_room_wire::log::decode_batch;
+use conclave_storage::{Engine, EngineError, Family, WriteBatch};
+use conclave_telemetry::instruments::HostInstruments;
+use conclave_types::{GroupId, Timestamp};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+use tracing::error;
+
+use crate::documents::autosave::Edited;
+use crate::documents::compactor::Marks;
+use crate::queues::counts::{Deed, QueueCounts, Tally};
+use crate::shard::leadership::Leading;
+use crate::shard::tables::EngineTables;
+
+/// What the machine tells the rest of its shard.
+pub struct MachineSignals {
+    /// The present leadership, if the shard is led here.
+    pub leading: RwLock<Option<Arc<Leading>>>,
+    /// The earliest deadline in the shard's tables.
+    pub next_due: watch::Sender<Option<Timestamp>>,
+    /// What there is to compact and to sweep.
+    pub marks: Marks,
+    /// Documents that wait for a version.
+    pub edited: Edited,
+    /// What happened to items while the shard was led here.
+    pub queues: QueueCounts,
+    pub instruments: Arc<HostInstruments>,
+}
+
+impl Default for MachineSignals {
+    fn default() -> Self {
+        MachineSignals {
+            leading: RwLock::new(None),
+            next_due: watch::channel(None).0,
+            marks: Marks::default(),
+            edited: Edited::default(),
+            queues: QueueCounts::default(),
+            instruments: Arc::default(),
+        }
+    }
+}
+
+impl MachineSignals {
+    /// Reads the head of the due index and tells the timer when it changed. Reads under the channel's lock: of two that
+    /// tell at once the later has read later, so an old deadline never replaces a newer one.
+    pub fn tell_next_due(&self, group: GroupId, engine: &dyn Engine) {
+        self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
+            Ok(due) => std::mem::replace(present, due) != due,
+            Err(reason) => {
+                error!(group = group.0, %reason, "the due index cannot be read");
+                false
+            }
+        });
+    }
+}
+
+pub struct ShardMachine {
+    group: GroupId,
+    engine: Arc<dyn Engine>,
+    signals: Arc<MachineSignals>,
+    /// Effects of the entries applied last, not yet run.
+    effects: Vec<Effect>,
+    /// What they did to items, not yet counted.
+    tally: Tally,
+    /// Of the entry that is applied; kept for its memory.
+    deeds: Vec<Deed>,
+    /// What the last batch left decoded. Only this machine changes what it is of, or is told of it.
+    warm: Warm,
+    /// The due index changed with the entries applied last.
+    due_changed: bool,
+}
+
+impl ShardMachine {
+    pub fn new(group: GroupId, engine: Arc<dyn Engine>, signals: Arc<MachineSignals>) -> Self {
+        ShardMachine {
+            group,
+            engine,
+            signals,
+            effects: Vec::new(),
+            tally: Tally::default(),
+            deeds: Vec::new(),
+            warm: Warm::default(),
+            due_changed: false,
+        }
+    }
+
+    fn tell_next_due(&self) {
+        self.signals.tell_next_due(self.group, &*self.engine);
+    }
+}
+
+impl StateMachine for ShardMachine {
+    fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
+        let tables = EngineTables(&*self.engine);
+        let mut batch = Batch::new(self.group, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
+        let mut replies = Vec::with_capacity(entries.len());
+        let is_counted = self.signals.leading.read().is_some();
+        for entry in entries {
+            self.signals.instruments.traced.applying(&entry.payload);
+            let (stamp, mut commands) = decode_batch(entry.payload.clone())
+                .map_err(|error| StateMachineError::Entry { index: entry.index, reason: error.to_string() })?;
+            if planted(Bug::IgnoreFence) {
+                commands.iter_mut().try_for_each(|command| unfence(self.group, &tables, command)).map_err(stopped)?;
+            }
+            self.deeds.clear();
+            if is_counted {
+                let deeds = |command: &Command| repeat_n(Deed::of(&command.operation), command.outcomes());
+                self.deeds.extend(commands.iter().flat_map(deeds));
+            }
+            let applied = if entry.awaited { batch.apply(stamp, commands) } else { batch.follow(stamp, commands) };
+            let Applied { outcomes, effects, endings, .. } = applied.map_err(stopped)?;
+            self.deeds.iter().zip(&outcomes).for_each(|(deed, outcome)| self.tally.count(*deed, outcome));
+            if is_counted {
+                self.tally.count_ended(endings);
+            }
+            self.effects.extend(effects);
+            replies.push(Box::new(outcomes) as Reply);
+        }
+        let (changed, warm) = batch.finish();
+        self.warm = warm;
+        self.due_changed |= change_due(self.group, &changed);
+        writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
+        for (key, value) in changed {
+            match value {
+                Some(value) => writes.put_shared(Family::State, key, value),
+                None => writes.delete(Family::State, key),
+            }
+        }
+        Ok(replies)
+    }
+
+    fn written(&mut self) {
+        let (effects, tally) = (std::mem::take(&mut self.effects), std::mem::take(&mut self.tally));
+        self.signals.marks.mark(&effects);
+        self.signals.edited.note(&effects);
+        let leading = self.signals.leading.read().clone();
+        if let Some(leading) = leading {
+            self.signals.queues.add(tally);
+            leading.documents.follow(&effects);
+            leading.run(effects);
+            // Who begins to lead tells what it finds.
+            if std::mem::take(&mut self.due_changed) {
+                self.tell_next_due();
+            }
+        }
+    }
+
+    fn replaced(&mut self) -> Result<(), StateMachineError> {
+        self.effects.clear();
+        self.tally = Tally::default();
+        self.warm = Warm::default();
+        self.signals.marks.mark_all();
+        Ok(())
+    }
+}
+
+/// A planted bug's: whatever attempt is acknowledged, it is taken for the one that is out.
+fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
+    let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
+        return Ok(());
+    };
+    for delivery in deliveries {
+        let attempt = conclave_room::read::attempt_in_flight(tables, group, *room, queue, delivery.item)?;
+        delivery.attempt = attempt.unwrap_or(delivery.attempt);
+    }
+    Ok(())
+}
+
+fn stopped(error: TableError) -> StateMachineError {
+    StateMachineError::Engine(EngineError::Foreign(error.0))
+}
+
+#[cfg(test)]
+mod released;
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use conclave_room::operation::{CreateRoom, LeaseItems, SendItems};
+    use conclave_room::{Origin, Outcome};
+    use conclave_room_wire::log::encode_batch;
+    use conclave_storage::{EngineView, KeyRange, MemoryEngine};
+    use conclave_types::{RoomNumber, RoomUid, Slot};
+
+    use super::*;
+
+    const GROUP: GroupId = GroupId(2);
+    const ROOM: RoomUid = RoomUid { slot: Slot(7), number: RoomNumber(1) };
+
+    /// One replica, and the entries applied to it so far.
+    struct Replica {
+        engine: Arc<MemoryEngine>,
+        machine: ShardMachine,
+        index: u64,
+    }
+
+    impl Replica {
+        fn new() -> Self {
+            let engine = Arc::new(MemoryEngine::new());
+            let machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(MachineSignals::default()));
+            let mut replica = Replica { engine, machine, index: 0 };
+            let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
+            let (metadata, annotations) = (BTreeMap::new(), BTreeMap::new());
+            replica.apply(Operation::CreateRoom(CreateRoom { slot: ROOM.slot, project, room, metadata, annotations }));
+            replica
+        }
+
+        fn apply(&mut self, operation: Operation) -> Outcome {
+            self.index += 1;
+            let command = Command { origin: Origin::Host, operation };
+            let payload = encode_batch(Timestamp(self.index), &[command]);
+            let mut writes = WriteBatch::new();
+            let entry = Committed { index: self.index, payload, awaited: true };
+            let replies = self.machine.apply(&[entry], &mut writes).unwrap();
+            self.engine.write(writes).unwrap();
+            self.machine.written();
+            let [reply] = <[Reply; 1]>::try_from(replies).unwrap_or_else(|_| panic!("one reply for one entry"));
+            reply.downcast::<Vec<Outcome>>().unwrap().remove(0)
+        }
+
+        /// Sends an item; returns its number.
+        fn send(&mut self) -> u64 {
+            let (queue, sender, items) = ("jobs".parse().unwrap(), "ada".parse().unwrap(), vec!["x".into()]);
+            let send =
+                Operation::SendItems(SendItems { room: ROOM, queue, create: true, sender, items, options: vec![] });
+            match self.apply(send) {
+                Outcome::Sent { first_item, .. } => first_item,
+                other => panic!("{other:?}"),
+            }
+        }
+
+        fn state(&self) -> BTreeMap<Vec<u8>, Bytes> {
+            let all = KeyRange { from: vec![], to: vec![0xff] };
+            self.engine
+                .scan(Family::State, all)
+                .map(|pair| pair.map(|(key, value)| (key.to_vec(), value)).unwrap())
+                .collect()
+        }
+
+        fn replace_state(&mut self, state: &BTreeMap<Vec<u8>, Bytes>) {
+            let mut writes = WriteBatch::new();
+            self.state().into_keys().for_each(|key| writes.delete(Family::State, key));
+            state.iter().for_each(|(key, value)| writes.put(Family::State, key, value));
+            self.engine.write(writes).unwrap();
+            self.machine.replaced().unwrap();
+        }
+    }
+
+    #[test]
+    fn a_replaced_state_counts_and_nothing_that_was_decoded_before() {
+        let (mut ahead, mut behind) = (Replica::new(), Replica::new());
+        assert_eq!((ahead.send(), ahead.send(), ahead.send()), (1, 2, 3));
+        assert_eq!(behind.send(), 1);
+        behind.replace_state(&ahead.state());
+        assert_eq!((ahead.send(), behind.send()), (4, 4));
+        // The index is the clock here, and theirs differ by the entries that one of them never saw.
+        let items = |replica: &Replica| replica.state().keys().cloned().collect::<Vec<_>>();
+        assert_eq!(items(&ahead), items(&behind));
+    }
+
+    #[test]
+    fn only_what_moves_a_deadline_tells_of_it() {
+        let mut replica = Replica::new();
+        replica.send();
+        assert!(!replica.machine.due_changed, "a send waits for no time");
+        let (queue, consumer, receiver) =
+            ("jobs".parse().unwrap(), "worker".to_owned(), conclave_room::Receiver::Unnamed);
+        let (create, max_items, lease_ms, again, take, window) = (false, 1, 30_000, false, false, 0);
+        let lease = Operation::LeaseItems(LeaseItems {
+            room: ROOM,
+            queue,
+            create,
+            max_items,
+            lease_ms,
+            consumer,
+            receiver,
+            again,
+            take,
+            window,
+        });
+        replica.apply(lease);
+        assert!(replica.machine.due_changed, "its end is to be watched for, once this shard is led here");
+    }
+}

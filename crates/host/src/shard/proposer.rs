@@ -1,0 +1,437 @@
+//! Turns commands into log entries: what arrives while an entry is on its way shares the next one.
+//!
+//! One proposer serves one leadership of one shard and proposes bound to it. Entries are begun one after the other, so the
+//! order of the queue is the order of the log. One is under way, and a second once there is enough for it. Commands that
+//! arrive during one round trip form the next entry. Only leases and acks may wait beyond that ([`anticipation`]).
+
+mod anticipation;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_raft::{Group, LeaderTerm, ProposeError, Proposed};
+use conclave_room::{Command, Operation, Outcome, Stamp};
+use conclave_room_wire::log::encode_batch;
+use conclave_telemetry::instruments::HostInstruments;
+use conclave_telemetry::trace::Passage;
+use conclave_types::limits::{MAX_BATCH_BYTES, MAX_BATCH_COMMANDS};
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use self::anticipation::Anticipation;
+use crate::faults::OVERLOADED_RETRY;
+use crate::shard::intake::Intake;
+use crate::shard::level::AgreedLevel;
+use crate::shard::time::ShardTime;
+
+/// Commands of one shard that are queued or under way, each counted by its outcomes. With more, unary calls are shed and
+/// sessions stop reading, each waiting its turn: so one session's full window never stands before another's single frame.
+/// Two of the largest entries; more would only be latency.
+pub const MAX_QUEUED_COMMANDS: usize = 2_048;
+
+/// Why a command has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unproposed {
+    /// Never appended: safe to propose elsewhere.
+    #[error("this replica does not lead the shard")]
+    NotLeader,
+    /// May or may not happen, now or later.
+    #[error("leadership was lost while the write was under way")]
+    Unknown,
+    /// Never appended: the shard or the store has more work than it takes.
+    #[error("the shard is overloaded")]
+    Overloaded { retry_after: Duration },
+}
+
+struct Proposal {
+    commands: Vec<Command>,
+    /// That the commands have: what they count as.
+    outcomes: usize,
+    /// The queue's room that the commands take until they are answered.
+    room: OwnedSemaphorePermit,
+    answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
+    passage: Passage,
+}
+
+impl Proposal {
+    fn has_send(&self) -> bool {
+        let mut operations = self.commands.iter().map(|command| &command.operation);
+        operations.any(|operation| matches!(operation, Operation::SendItems(_) | Operation::SendRun(_)))
+    }
+
+    fn has_only_leases_and_acks(&self) -> bool {
+        let mut operations = self.commands.iter().map(|command| &command.operation);
+        operations.all(|operation| matches!(operation, Operation::LeaseItems(_) | Operation::AckDeliveries(_)))
+    }
+}
+
+/// The pending outcomes of commands that were queued together, in their order.
+pub type Outcomes = oneshot::Receiver<Result<Vec<Outcome>, Unproposed>>;
+
+/// Queues commands. Clones share the queue.
+#[derive(Clone)]
+pub struct Proposer {
+    queue: mpsc::UnboundedSender<Proposal>,
+    room: Arc<Semaphore>,
+    intake: Arc<Intake>,
+}
+
+impl Proposer {
+    pub fn new(intake: Arc<Intake>) -> (Proposer, ProposerLoop) {
+        #[expect(clippy::disallowed_methods, reason = "bounded by the room that each proposal holds")]
+        let (queue, proposals) = mpsc::unbounded_channel();
+        let room = Arc::new(Semaphore::new(MAX_QUEUED_COMMANDS));
+        (Proposer { queue, room: room.clone(), intake }, ProposerLoop { proposals, room })
+    }
+
+    /// Queues commands that go into one entry, waiting for room in the queue. Dropping the future queues nothing.
+    /// `passage` holds those that are traced.
+    pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, Unproposed> {
+        let outcomes = commands.iter().map(Command::outcomes).sum();
+        let places = MAX_QUEUED_COMMANDS.min(outcomes) as u32;
+        let room = self.room.clone().acquire_many_owned(places).await.map_err(|_| Unproposed::NotLeader)?;
+        self.send(commands, outcomes, room, passage)
+    }
+
+    /// Queues a client's command and waits for its outcome. Slowed while the store is behind; refuses at once when the queue
+    /// is full.
+    pub async fn propose(&self, command: Command) -> Result<Outcome, Unproposed> {
+        self.intake.admit(bytes_of(std::slice::from_ref(&command))).await?;
+        let room = self.room.clone().try_acquire_owned().map_err(|error| match error {
+            TryAcquireError::NoPermits => Unproposed::Overloaded { retry_after: OVERLOADED_RETRY },
+            TryAcquireError::Closed => Unproposed::NotLeader,
+        })?;
+        let outcomes = command.outcomes();
+        let mut outcomes = outcome_of(self.send(vec![command], outcomes, room, Passage::of_current())?).await?;
+        outcomes.pop().ok_or(Unproposed::Unknown)
+    }
+
+    /// As [`Proposer::propose`], but waits for room: for what the host does by itself, and for what a session waits for.
+    pub async fn propose_in_turn(&self, command: Command) -> Result<Outcome, Unproposed> {
+        let mut outcomes = outcome_of(self.queue(vec![command], Passage::of_current()).await?).await?;
+        outcomes.pop().ok_or(Unproposed::Unknown)
+    }
+
+    /// Returns the time for which a session that has just queued so many bytes is not read.
+    pub fn pause_after(&self, bytes: usize) -> Duration {
+        self.intake.pause_after(bytes)
+    }
+
+    fn send(
+        &self,
+        commands: Vec<Command>,
+        outcomes: usize,
+        room: OwnedSemaphorePermit,
+        passage: Passage,
+    ) -> Result<Outcomes, Unproposed> {
+        let (answer, answered) = oneshot::channel();
+        let proposal = Proposal { commands, outcomes, room, answer, passage };
+        self.queue.send(proposal).map_err(|_| Unproposed::NotLeader)?;
+        Ok(answered)
+    }
+}
+
+/// Waits for queued commands. A queue that closed before it proposed them never appended them.
+pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, Unproposed> {
+    outcomes.await.unwrap_or(Err(Unproposed::NotLeader))
+}
+
+/// The proposing side of the queue, driven by the leadership that owns it.
+pub struct ProposerLoop {
+    proposals: mpsc::UnboundedReceiver<Proposal>,
+    room: Arc<Semaphore>,
+}
+
+impl ProposerLoop {
+    /// Proposes until the leadership ends, or until the group refuses an entry, which ends it. What is still queued then
+    /// was never appended and is answered so.
+    pub async fn run(
+        mut self,
+        group: Group,
+        term: LeaderTerm,
+        time: Arc<ShardTime>,
+        level: AgreedLevel,
+        instruments: Arc<HostInstruments>,
+        ended: CancellationToken,
+    ) {
+        let mut gathered = Gathered::default();
+        let mut under_way = FuturesOrdered::new();
+        let mut anticipation = Anticipation::default();
+        loop {
+            let may_begin = match under_way.len() {
+                0 => !gathered.is_empty(),
+                others => others < ENTRIES_UNDER_WAY && gathered.fills_an_entry(),
+            };
+            let may_wait = may_begin && gathered.may_wait();
+            let wait_until = may_wait.then(|| anticipation.wait_until(Instant::now())).flatten();
+            if may_begin && wait_until.is_none() {
+                anticipation.entry_begun();
+                let stamp = Stamp { time: time.stamp(), level: level.now() };
+                let Some(entry) = begin(&group, term, stamp, &instruments, gathered.take()).await else { break };
+                under_way.push_back(entry.end(&instruments));
+                continue;
+            }
+            tokio::select! {
+                biased;
+                () = ended.cancelled() => break,
+                Some(took) = under_way.next(), if !under_way.is_empty() => {
+                    let Some(took) = took else { break };
+                    anticipation.entry_ended(took);
+                }
+                proposal = self.proposals.recv(), if !gathered.is_full() => {
+                    let Some(proposal) = proposal else { break };
+                    let mut has_send = proposal.has_send();
+                    gathered.add(proposal);
+                    while !gathered.is_full()
+                        && let Ok(next) = self.proposals.try_recv()
+                    {
+                        has_send |= next.has_send();
+                        gathered.add(next);
+                    }
+                    if has_send {
+                        anticipation.send_arrived(Instant::now());
+                    }
+                }
+                // A branch that is switched off still makes its future, so the timer is made only when this is polled.
+                () = async { sleep_until(wait_until.unwrap_or_else(Instant::now)).await }, if wait_until.is_some() => {}
+            }
+        }
+        self.room.close();
+        self.proposals.close();
+        drop(gathered);
+        while self.proposals.recv().await.is_some() {}
+        // Their fate is known soon: leadership is over, or about to be.
+        while under_way.next().await.is_some() {}
+        // Nobody else may know it yet: the group refuses proposals also while it still counts as led here.
+        ended.cancel();
+    }
+}
+
+/// What the next entry will hold, up to its limits.
+#[derive(Default)]
+struct Gathered {
+    proposals: Vec<Proposal>,
+    commands: usize,
+    bytes: usize,
+    /// The first that does not fit any more.
+    next: Option<Proposal>,
+}
+
+impl Gathered {
+    fn is_empty(&self) -> bool {
+        self.proposals.is_empty()
+    }
+
+    fn is_full(&self) -> bool {
+        self.next.is_some() || self.commands >= MAX_BATCH_COMMANDS || self.bytes >= MAX_BATCH_BYTES
+    }
+
+    /// Enough to begin another entry before the one under way has ended.
+    fn fills_an_entry(&self) -> bool {
+        self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
+    }
+
+    /// True for a small entry of only leases and acks.
+    fn may_wait(&self) -> bool {
+        !self.fills_an_entry() && !self.is_full() && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
+    }
+
+    fn add(&mut self, proposal: Proposal) {
+        let commands = self.commands + proposal.outcomes;
+        let bytes = self.bytes + bytes_of(&proposal.commands);
+        if !self.is_empty() && (commands > MAX_BATCH_COMMANDS || bytes > MAX_BATCH_BYTES) {
+            self.next = Some(proposal);
+            return;
+        }
+        (self.commands, self.bytes) = (commands, bytes);
+        self.proposals.push(proposal);
+    }
+
+    fn take(&mut self) -> Vec<Proposal> {
+        let Gathered { proposals, next, .. } = std::mem::take(self);
+        next.into_iter().for_each(|next| self.add(next));
+        proposals
+    }
+}
+
+/// Hands one entry over to the group. Where it is refused everybody in it is told, and there is none.
+async fn begin(
+    group: &Group,
+    term: LeaderTerm,
+    stamp: Stamp,
+    instruments: &HostInstruments,
+    mut batch: Vec<Proposal>,
+) -> Option<Entry> {
+    let passage: Passage = batch.iter_mut().map(|proposal| std::mem::take(&mut proposal.passage)).collect();
+    let mut commands = Vec::with_capacity(batch.iter().map(|proposal| proposal.commands.len()).sum());
+    let mut waiting = Vec::with_capacity(batch.len());
+    for proposal in batch {
+        waiting.push(Waiting { count: proposal.outcomes, answer: proposal.answer, _room: proposal.room });
+        commands.extend(proposal.commands);
+    }
+    let payload = encode_batch(stamp, &commands);
+    instruments.entry_commands.record(waiting.iter().map(|waiting| waiting.count as u64).sum());
+    instruments.traced.committing(&payload, &passage);
+    drop(commands);
+    let begun = Instant::now();
+    loop {
+        match group.begin(payload.clone(), Some(term)).await {
+            Ok(proposed) => return Some(Entry { proposed, waiting, begun, _passage: passage }),
+            // Tried again, never given up: what is queued behind it must not overtake it.
+            Err(ProposeError::Overloaded) => tokio::time::sleep(OVERLOADED_PAUSE).await,
+            Err(failure) => {
+                refuse(waiting, &failure);
+                return None;
+            }
+        }
+    }
+}
+
+/// An entry that is under way, and who waits for it.
+struct Entry {
+    proposed: Proposed,
+    waiting: Vec<Waiting>,
+    begun: Instant,
+    /// Ends with the entry.
+    _passage: Passage,
+}
+
+impl Entry {
+    /// Waits for its outcome and answers everybody in it. Returns the time it took, or none if the leadership is over.
+    async fn end(self, instruments: &HostInstruments) -> Option<Duration> {
+        match self.proposed.outcome().await {
+            Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
+                Ok(outcomes) => {
+                    let took = self.begun.elapsed();
+                    instruments.entry_duration.record_time(took);
+                    answer(self.waiting, *outcomes);
+                    Some(took)
+                }
+                Err(_) => {
+                    error!("a reply of another kind came from the state machine");
+                    refuse(self.waiting, &ProposeError::Unknown);
+                    None
+                }
+            },
+            Err(failure) => {
+                refuse(self.waiting, &failure);
+                None
+            }
+        }
+    }
+}
+
+fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
+    let failure = match failure {
+        ProposeError::NotLeader { .. } => Unproposed::NotLeader,
+        // An entry that was too much for the group is tried again before it is begun, never after.
+        ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => Unproposed::Unknown,
+    };
+    for waiting in waiting {
+        let _ = waiting.answer.send(Err(failure.clone()));
+    }
+}
+
+/// Entries of one shard that are under way at most. With two, the clients of one are answered while the other is on its
+/// way to the disks.
+const ENTRIES_UNDER_WAY: usize = 2;
+/// What makes a second one worth its price: a small one costs as many messages and syncs as a large one.
+/// Measured with sends of 128 bytes: 64 commands do 5% more a second than 128, 32 no more than 64.
+const SECOND_ENTRY_COMMANDS: usize = 64;
+const SECOND_ENTRY_BYTES: usize = 32 << 10;
+/// Before an entry that the group was too busy for is tried again.
+const OVERLOADED_PAUSE: Duration = Duration::from_millis(5);
+
+/// Who waits for so many outcomes of an entry.
+struct Waiting {
+    count: usize,
+    answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
+    _room: OwnedSemaphorePermit,
+}
+
+fn answer(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
+    let mut outcomes = outcomes.into_iter();
+    for waiting in waiting {
+        let _ = waiting.answer.send(Ok(outcomes.by_ref().take(waiting.count).collect()));
+    }
+}
+
+/// A close bound on what commands add to an entry: their bodies and a little for the rest.
+fn bytes_of(commands: &[Command]) -> usize {
+    const REST: usize = 128;
+    commands.iter().map(|command| command.operation.payload_bytes() + REST).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_room::operation::AckDeliveries;
+    use conclave_room::{Advance, Origin};
+    use conclave_types::{RoomNumber, RoomUid, Slot};
+
+    use super::*;
+
+    fn proposal(commands: usize) -> Proposal {
+        let command = || Command { origin: Origin::Host, operation: Operation::Advance(Advance { limit: 1 }) };
+        let room = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        Proposal {
+            commands: (0..commands).map(|_| command()).collect(),
+            outcomes: commands,
+            room,
+            answer: oneshot::channel().0,
+            passage: Passage::default(),
+        }
+    }
+
+    fn sizes(proposals: &[Proposal]) -> Vec<usize> {
+        proposals.iter().map(|proposal| proposal.commands.len()).collect()
+    }
+
+    #[test]
+    fn an_entry_gathers_whole_proposals_up_to_its_limit() {
+        let mut gathered = Gathered::default();
+        gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
+        assert!(!gathered.fills_an_entry() && !gathered.is_full());
+        gathered.add(proposal(1));
+        assert!(gathered.fills_an_entry() && !gathered.is_full());
+        gathered.add(proposal(MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1));
+        gathered.add(proposal(2));
+        assert!(gathered.is_full(), "the last would be one too many");
+        let rest = MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1;
+        assert_eq!(sizes(&gathered.take()), [SECOND_ENTRY_COMMANDS - 1, 1, rest]);
+        assert_eq!(sizes(&gathered.take()), [2], "it begins the next entry");
+        assert!(gathered.is_empty() && gathered.take().is_empty());
+    }
+
+    #[test]
+    fn only_a_small_entry_of_leases_and_acks_may_wait() {
+        let acks = |commands| {
+            let mut acks = proposal(commands);
+            let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };
+            let ack = || {
+                Operation::AckDeliveries(AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries: Vec::new() })
+            };
+            acks.commands.iter_mut().for_each(|command| command.operation = ack());
+            acks
+        };
+        let may_wait = |proposals: Vec<Proposal>| {
+            let mut gathered = Gathered::default();
+            proposals.into_iter().for_each(|proposal| gathered.add(proposal));
+            gathered.may_wait()
+        };
+        assert!(may_wait(vec![acks(1), acks(2)]));
+        assert!(!may_wait(vec![acks(1), proposal(1)]));
+        assert!(!may_wait(vec![acks(SECOND_ENTRY_COMMANDS)]));
+    }
+
+    #[test]
+    fn a_proposal_larger_than_an_entry_is_one_of_its_own() {
+        let mut gathered = Gathered::default();
+        gathered.add(proposal(MAX_BATCH_COMMANDS + 1));
+        assert!(gathered.is_full() && gathered.next.is_none());
+        assert_eq!(sizes(&gathered.take()), [MAX_BATCH_COMMANDS + 1]);
+    }
+}
