@@ -23,9 +23,7 @@ use std::sync::Arc;
 
 use conclave_auth::Claims;
 use conclave_document::decode_state_vector;
-use conclave_proto::resource::DocumentResource;
-use conclave_proto::v1;
-use conclave_room::operation::{CreateDocument, DeleteDocument, RenameDocument};
+use conclave_room::operation::CreateDocument;
 use conclave_room::{Change, ChangeKind, Command, DocumentView, Effect, Operation, Origin, Outcome, read};
 use conclave_room_wire::refusal::refused;
 use conclave_types::{Clocks, DocumentPath, ParticipantName, RoomUid};
@@ -149,21 +147,6 @@ pub fn was_pushed(
     let request = (&claims.project, &claims.participant, request_id.as_bytes());
     let outcome = read::push_outcome(&shard.tables(), shard.group_id(), request, room, path).map_err(broken)?;
     Ok(outcome.is_some())
-}
-
-/// Both names lie in one room, which the caller has compared with its own.
-pub fn admit_rename(room: RoomUid, request: &v1::RenameDocumentRequest) -> Result<Operation, Fault> {
-    let from = request.name.parse::<DocumentResource>()?;
-    let to = request.new_name.parse::<DocumentResource>()?;
-    if from.room != to.room {
-        return Err(Fault::other_room());
-    }
-    Ok(Operation::RenameDocument(RenameDocument { room, from: from.path, to: to.path }))
-}
-
-pub fn admit_delete(room: RoomUid, request: &v1::DeleteDocumentRequest) -> Result<Operation, Fault> {
-    let DocumentResource { path, .. } = request.name.parse::<DocumentResource>()?;
-    Ok(Operation::DeleteDocument(DeleteDocument { room, path }))
 }
 
 /// A request's state vector; empty bytes say that the client has nothing.

@@ -9,21 +9,11 @@ use conclave_types::RoomName;
 use tonic::Status;
 use tracing::error;
 
-use crate::shard::proposer::Unproposed;
-
 /// When the client of an overloaded shard may come again: a few entries later.
 pub const OVERLOADED_RETRY: Duration = Duration::from_millis(100);
 
 pub fn room_not_found(name: &RoomName) -> Fault {
     Fault::new(ErrorReason::RoomNotFound, format!("room {name} does not exist"))
-}
-
-pub fn unproposed(unproposed: Unproposed) -> Fault {
-    match unproposed {
-        Unproposed::NotLeader => Fault::not_leader(None, 0),
-        Unproposed::Unknown => Fault::outcome_unknown(),
-        Unproposed::Overloaded { retry_after } => Fault::overloaded(retry_after),
-    }
 }
 
 /// The state machine answered with an outcome of another operation: a bug.

@@ -16,20 +16,12 @@ use std::time::Duration;
 use conclave_cluster::{Cluster, ClusterError, ClusterOptions, ClusterToken, DataFolder, LeaderHints, StartError};
 use conclave_network::{HTTP2_FRAME_BYTES, Incoming};
 use conclave_proto::internal::v1::admin_service_server::AdminServiceServer;
-use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
-use conclave_proto::received::session_service_server::SessionServiceServer;
-use conclave_proto::v1::document_service_server::DocumentServiceServer;
-use conclave_proto::v1::messaging_service_server::MessagingServiceServer;
-use conclave_proto::v1::participant_service_server::ParticipantServiceServer;
-use conclave_proto::v1::queue_service_server::QueueServiceServer;
-use conclave_proto::v1::room_service_server::RoomServiceServer;
 use conclave_raft::{Group, LogSyncer, LogWriter, RaftNode, RaftOptions};
 use conclave_storage::{Engine, EngineError};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::{Figures, Source};
 use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service};
 use conclave_types::Clock;
-use conclave_types::limits::{MAX_FRAME_BYTES, MAX_UNARY_BYTES};
 use futures::stream::{self, StreamExt};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -40,9 +32,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tracing::{error, info, warn};
 
-use crate::api::PublicApi;
-use crate::api::broken_off::BrokenOff;
-use crate::api::shed::Shed;
+use crate::api;
 use crate::cluster_time::ClusterTime;
 use crate::maintenance::membership;
 use crate::maintenance::readiness;
@@ -63,10 +53,6 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// What a message may have around a body at its limit.
-const ENVELOPE_BYTES: usize = 64 << 10;
-/// Unary calls that run at once; more are answered as overloaded.
-const MAX_UNARY_CALLS: usize = 8_192;
 /// Leaderships handed over at once during a drain. More would share the cores, and each would stand still for longer.
 const DRAIN_AT_ONCE: usize = 4;
 /// How long connections may take to end once the host stops; one that never speaks would hold it up for ever.
@@ -275,15 +261,6 @@ impl Host {
     /// Serves peers, gateways and operators. `missing` is what the host lacks to be ready.
     fn spawn_server(&self, incoming: Incoming, raft: &Arc<RaftNode>, missing: watch::Receiver<Option<String>>) {
         let admin = Admin::clone(&self.admin);
-        let api = PublicApi { serving: self.serving.clone() };
-        let unary_bytes = MAX_UNARY_BYTES + ENVELOPE_BYTES;
-        let rooms = RoomServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let queues = QueueServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let documents = DocumentServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let messaging = MessagingServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let participants = ParticipantServiceServer::new(api.clone()).max_decoding_message_size(unary_bytes);
-        let sessions = SessionServiceServer::new(api).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
         let pages = readiness::add_page(metrics::add_page(Routes::default(), admin.clone()), missing);
         // Peers, the table and the operator get no limit that client load could use up.
         let router = Server::builder()
@@ -296,17 +273,10 @@ impl Host {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
-            .add_routes(pages)
+            .add_routes(api::add_services(pages, self.serving.clone()))
             .add_service(peer_service(&self.transport, raft.handler()))
             .add_service(self.cluster.meta_service())
-            .add_service(AdminServiceServer::new(admin))
-            .add_service(Shed::new(rooms, MAX_UNARY_CALLS))
-            .add_service(Shed::new(queues, MAX_UNARY_CALLS))
-            .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
-            .add_service(Shed::new(documents, MAX_UNARY_CALLS))
-            .add_service(Shed::new(messaging, MAX_UNARY_CALLS))
-            .add_service(Shed::new(participants, MAX_UNARY_CALLS))
-            .add_service(BrokenOff(sessions));
+            .add_service(AdminServiceServer::new(admin));
         let serve = self.serve.clone();
         self.tasks.spawn(async move {
             let patience = async {

@@ -1,12 +1,12 @@
-//! Reads: each makes sure that it is fresh enough, then reads the tables.
-
-use std::sync::Arc;
+//! Rooms themselves: reads, etags, and the admission of updates.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1;
-use conclave_proto::v1::server_frame::Body;
+use conclave_room::Operation;
+use conclave_room::operation::UpdateRoom;
 use conclave_room::{MessageRetention, RoomRecord, RoomState};
+use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 use conclave_types::{ProjectId, RoomName, RoomUid, ShardId};
 
 use crate::faults::{self, Fault};
@@ -17,23 +17,21 @@ use crate::shard::{Shard, broken};
 /// Rooms read at once while a page is gathered: each may have half a megabyte of labels.
 const LIST_STEP: usize = 16;
 
-/// The room that a read is about.
-#[derive(Debug, Clone)]
-pub struct InRoom {
-    pub uid: RoomUid,
-    pub name: RoomName,
-}
-
-pub async fn get_room(shard: Arc<Shard>, at: InRoom, request: v1::GetRoomRequest) -> Result<Body, Fault> {
+pub async fn get_room(
+    shard: &Shard,
+    uid: RoomUid,
+    room_name: &RoomName,
+    request: v1::GetRoomRequest,
+) -> Result<v1::GetRoomResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let record = shard.room(at.uid)?.ok_or_else(|| faults::room_not_found(&at.name))?;
+    let record = shard.room(uid)?.ok_or_else(|| faults::room_not_found(room_name))?;
     let revision = record.revision.0;
-    Ok(Body::GetRoom(Box::new(v1::GetRoomResponse { room: Some(room(&record)), revision })))
+    Ok(v1::GetRoomResponse { room: Some(room(&record)), revision })
 }
 
 /// One shard's part of a project's rooms. The next page is in the next shard when this one has no more.
 pub async fn list_rooms(
-    shard: Arc<Shard>,
+    shard: &Shard,
     project: &ProjectId,
     page: RoomsPage,
     page_size: u32,
@@ -78,7 +76,7 @@ pub fn room(record: &RoomRecord) -> v1::Room {
         state: state.into(),
         create_time: Some(timestamp(record.create_time)),
         update_time: Some(timestamp(record.update_time)),
-        etag: fields::etag_of(record.uid, record.etag),
+        etag: etag_of(record.uid, record.etag),
         metadata: record.metadata.clone(),
         annotations: record.annotations.clone(),
         revision: record.revision.0,
@@ -92,4 +90,67 @@ fn retention(retention: &MessageRetention) -> v1::MessageRetention {
         max_bytes: retention.max_bytes,
         max_age: retention.max_age_ms.map(duration_of_ms),
     }
+}
+
+/// No room has it: a room's first revision is 1.
+const NEVER_AN_ETAG: u64 = 0;
+
+/// A room's etag: the number of the room, which no other room of its name ever has, and the revision of its last update.
+pub fn etag_of(room: RoomUid, revision: u64) -> String {
+    format!("{}-{revision}", room.number.0)
+}
+
+/// The revision that an etag asks for; empty means any. One of an earlier room of the same name is as good as one of an
+/// earlier revision, and apply says so: it knows whether the request was made before.
+pub fn etag(room: RoomUid, etag: &str) -> Result<Option<u64>, Fault> {
+    if etag.is_empty() {
+        return Ok(None);
+    }
+    let parsed =
+        etag.split_once('-').and_then(|(number, revision)| Some((number.parse().ok()?, revision.parse().ok()?)));
+    let (number, revision): (u64, u64) =
+        parsed.ok_or_else(|| Fault::field_invalid("etag", "is not an etag that a room was given"))?;
+    Ok(Some(if number == room.number.0 { revision } else { NEVER_AN_ETAG }))
+}
+
+pub fn update_room(room: RoomUid, request: v1::UpdateRoomRequest) -> Result<Operation, Fault> {
+    fields::labels("metadata", &request.metadata)?;
+    fields::labels("annotations", &request.annotations)?;
+    let paths = request.update_mask.map(|mask| mask.paths).unwrap_or_default();
+    if let Some(other) = paths.iter().find(|path| !UPDATABLE.contains(&path.as_str())) {
+        let rule = format!("names {other:?}; only metadata, annotations and message_retention can be updated");
+        return Err(Fault::field_invalid("update_mask", &rule));
+    }
+    let named = |path: &str| paths.iter().any(|named| named == path);
+    let labels = |path: &str| paths.is_empty() || named(path);
+    let keeps = named("message_retention") || (paths.is_empty() && request.message_retention.is_some());
+    let retention = keeps.then(|| message_retention(request.message_retention.unwrap_or_default())).transpose()?;
+    Ok(Operation::UpdateRoom(UpdateRoom {
+        room,
+        metadata: labels("metadata").then_some(request.metadata),
+        annotations: labels("annotations").then_some(request.annotations),
+        retention,
+        expected_etag: etag(room, &request.etag)?,
+    }))
+}
+
+/// What of a room an update may replace.
+const UPDATABLE: [&str; 3] = ["metadata", "annotations", "message_retention"];
+
+/// How much of a room's log is kept: what is left out has its default.
+fn message_retention(asked: v1::MessageRetention) -> Result<MessageRetention, Fault> {
+    let default = MessageRetention::default();
+    let max_messages = if asked.max_messages == 0 { default.max_messages } else { asked.max_messages };
+    if !MAX_MESSAGES_RANGE.contains(&max_messages) {
+        return Err(Fault::field_invalid("message_retention.max_messages", "must be 1 to 10,000,000"));
+    }
+    let max_bytes = if asked.max_bytes == 0 { default.max_bytes } else { asked.max_bytes };
+    if !MAX_LOG_BYTES_RANGE.contains(&max_bytes) {
+        return Err(Fault::field_invalid("message_retention.max_bytes", "must be 1 MiB to 16 GiB"));
+    }
+    let max_age_ms = asked.max_age.map(|age| fields::milliseconds("message_retention.max_age", age)).transpose()?;
+    if max_age_ms.is_some_and(|age| !LOG_AGE_RANGE_MS.contains(&age)) {
+        return Err(Fault::field_invalid("message_retention.max_age", "must be 1 minute to 10 years"));
+    }
+    Ok(MessageRetention { max_messages, max_bytes, max_age_ms })
 }

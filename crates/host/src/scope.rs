@@ -1,40 +1,54 @@
 //! What claims allow. Each check names the scope that is missing.
 
 use conclave_auth::Claims;
-use conclave_room::Operation;
-use conclave_room::operation::ConfigureQueue;
+use conclave_proto::methods::Scope;
 use conclave_types::{DocumentPath, QueueName, RoomName};
 
 use crate::faults::Fault;
+
+/// The resource that a scope is checked for.
+#[derive(Debug, Clone, Copy)]
+pub enum Resource<'a> {
+    Room,
+    Queue(&'a QueueName),
+    Document(&'a DocumentPath),
+}
+
+/// Checks the scope that a method's options name.
+pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<(), Fault> {
+    match (scope, resource) {
+        (Scope::None | Scope::ByRequest, _) => Ok(()),
+        (Scope::RoomsRead, _) => need(claims.may_read_rooms(), "rooms.read"),
+        (Scope::RoomsWrite, _) => need(claims.may_write_rooms(), "rooms.write"),
+        (Scope::RoomsList, _) => need(claims.may_list_rooms(), "rooms.list"),
+        (Scope::QueuesSend, Resource::Queue(queue)) => queue_send(claims, queue),
+        (Scope::QueuesReceive, Resource::Queue(queue)) => queue_receive(claims, queue),
+        (Scope::QueuesList, _) => queue_list(claims),
+        (Scope::MessagingBroadcast, _) => messaging_broadcast(claims),
+        (Scope::MessagingRead, _) => messaging_read(claims),
+        (Scope::MessagingList, _) => participants_list(claims),
+        (Scope::SyncRead, Resource::Document(path)) => document_open(claims, path),
+        (Scope::SyncWrite, Resource::Document(path)) => document_edit(claims, path),
+        (Scope::QueuesSend | Scope::QueuesReceive | Scope::SyncRead | Scope::SyncWrite | Scope::Unspecified, _) => {
+            Err(Fault::internal("a method whose scope does not fit its resource"))
+        }
+    }
+}
+
+/// Checks a scope for rooms themselves. A caller without it does not learn whether the room exists.
+pub fn check_before_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
+    match scope {
+        Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),
+        _ => Ok(()),
+    }
+}
 
 pub fn in_room(claims: &Claims, room: &RoomName) -> Result<(), Fault> {
     need(claims.open_room(room), "a grant for this room")
 }
 
-pub fn rooms_read(claims: &Claims) -> Result<(), Fault> {
-    need(claims.may_read_rooms(), "rooms.read")
-}
-
-pub fn rooms_write(claims: &Claims) -> Result<(), Fault> {
-    need(claims.may_write_rooms(), "rooms.write")
-}
-
-pub fn rooms_list(claims: &Claims) -> Result<(), Fault> {
-    need(claims.may_list_rooms(), "rooms.list")
-}
-
 pub fn queue_send(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
     need(claims.may_send(queue), "queues.send")
-}
-
-/// Who says where dead letters go sends to there.
-pub fn queue_configure(claims: &Claims, operation: &Operation) -> Result<(), Fault> {
-    match operation {
-        Operation::ConfigureQueue(ConfigureQueue { settings, .. }) => {
-            settings.dead_letter_queue.iter().flatten().try_for_each(|queue| queue_send(claims, queue))
-        }
-        _ => Ok(()),
-    }
 }
 
 pub fn queue_receive(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {

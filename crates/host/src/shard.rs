@@ -196,7 +196,7 @@ impl Shard {
     pub fn unproposed(&self, unproposed: Unproposed) -> Fault {
         match unproposed {
             Unproposed::NotLeader => self.not_leader(),
-            other => faults::unproposed(other),
+            other => other.into(),
         }
     }
 

@@ -2,13 +2,15 @@
 
 use conclave_proto::internal::v1::consumer_service_server::ConsumerService;
 use conclave_proto::internal::v1::{ReportDisconnectRequest, ReportDisconnectResponse};
+use conclave_types::QueueName;
 use tonic::{Request, Response, Status};
 
-use super::{Located, PublicApi};
-use crate::queues::admission;
+use super::calls::PublicApi;
+use super::context::Context;
+use super::target::Target;
 use crate::queues::consume::own_name;
 use crate::queues::consumers::ConsumerId;
-use crate::queues::stream_events;
+use crate::queues::{admission, stream_events};
 use crate::scope;
 
 #[tonic::async_trait]
@@ -20,10 +22,12 @@ impl ConsumerService for PublicApi {
         let claims = self.serving.claims(request.metadata())?;
         let stream = self.serving.stream_name(request.metadata())?;
         let ReportDisconnectRequest { parent, consumer } = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &parent).await?;
+        let (room_name, queue) = QueueName::parse(&parent)?;
+        let Context { shard, leading, claims, room, .. } =
+            Context::locate(&self.serving, claims.into(), room_name).await?;
         scope::queue_receive(&claims, &queue)?;
         let name = admission::consumer(&consumer, || own_name(&claims.participant, &stream))?;
-        let id = ConsumerId { room: uid, queue, participant: claims.participant.clone(), name };
+        let id = ConsumerId { room, queue, participant: claims.participant.clone(), name };
         stream_events::record_disconnect(&shard, &leading, id, &stream).await?;
         Ok(Response::new(ReportDisconnectResponse {}))
     }

@@ -1,313 +1,244 @@
-//! `QueueService`.
+//! Handlers of `QueueService`.
 
-use std::sync::Arc;
-
-use conclave_proto::resource::QueuePath;
 use conclave_proto::v1;
-use conclave_proto::v1::queue_service_server::QueueService;
-use conclave_proto::v1::server_frame::Body;
-use conclave_room::operation::DeleteQueue;
-use conclave_room::{Operation, Outcome, Receiver};
+use conclave_room::operation::{ConfigureQueue, DeleteQueue};
+use conclave_room::{Configure, Outcome, Receiver};
 use conclave_room_wire::results;
-use conclave_types::Revision;
-use futures::StreamExt;
-use tokio::sync::Notify;
-use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status};
+use conclave_types::QueueName;
 
-use super::{Located, PublicApi, other_outcome, propose};
-use crate::events::feed::{self, FeedPlace, Subject};
-use crate::events::hub::Listener;
+use super::context::{Context, Frame};
+use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
+use super::target::{Room, Target};
+use crate::events::feed::Subject;
 use crate::faults::Fault;
-use crate::fields;
-use crate::queues::admission;
 use crate::queues::consume::{ClientStream, own_name};
-use crate::queues::reads;
-use crate::queues::receive;
-use crate::rooms::InRoom;
-use crate::scope;
+use crate::queues::{admission, reads, receive};
+use crate::{fields, scope};
 
-#[tonic::async_trait]
-impl QueueService for PublicApi {
-    async fn send_items(
-        &self,
-        request: Request<v1::SendItemsRequest>,
-    ) -> Result<Response<v1::SendItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_send(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let now = || leading.time.stamp();
-        let operation = admission::send_items(uid, queue, claims.participant.clone(), request, now)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::Sent { first_item, revision, duplicates } => {
-                Ok(Response::new(v1::SendItemsResponse { first_item, revision: revision.0, duplicates }))
+impl Handler for v1::CreateQueueRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let operation = admission::configure(ctx.room, queue.clone(), Configure::Create, self.settings)?;
+        check_dead_letter_queue(ctx, &operation)?;
+        write(operation, move |ctx, outcome| match outcome {
+            Outcome::QueueConfigured { revision } => {
+                let queue = reads::queue_now(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
+                Ok(v1::CreateQueueResponse { queue, revision: revision.0 })
             }
-            other => Ok(other_outcome("send_items", &other)?),
-        }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn receive_items(
-        &self,
-        request: Request<v1::ReceiveItemsRequest>,
-    ) -> Result<Response<v1::ReceiveItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let participant = claims.participant.clone();
-        let receiver = match fields::request_id(&request.request_id)? {
-            Some(request_id) => Receiver::Request { participant: participant.clone(), request_id },
-            None if request.consumer.is_empty() => Receiver::Unnamed,
-            // What it gets is the consumer's, also on a stream.
-            None => Receiver::Consumer { participant: participant.clone() },
-        };
-        let receive = admission::receive_items(uid, queue, participant, receiver, false, request)?;
-        Ok(Response::new(receive::receive(&shard, &leading, receive).await?))
-    }
+impl Handler for v1::UpdateQueueRequest {
+    type Target = QueueName;
 
-    async fn ack_deliveries(
-        &self,
-        request: Request<v1::AckDeliveriesRequest>,
-    ) -> Result<Response<v1::AckDeliveriesResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::ack_deliveries(uid, queue, request)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::Settled { results, revision } => {
-                let results = results::delivery_results(results);
-                Ok(Response::new(v1::AckDeliveriesResponse { results, revision: revision.0 }))
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let operation = admission::configure(ctx.room, queue.clone(), Configure::Update, self.settings)?;
+        check_dead_letter_queue(ctx, &operation)?;
+        write(operation, move |ctx, outcome| match outcome {
+            Outcome::QueueConfigured { revision } => {
+                let queue = reads::queue_now(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
+                Ok(v1::UpdateQueueResponse { queue, revision: revision.0 })
             }
-            other => Ok(other_outcome("ack_deliveries", &other)?),
-        }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn nack_deliveries(
-        &self,
-        request: Request<v1::NackDeliveriesRequest>,
-    ) -> Result<Response<v1::NackDeliveriesResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::nack_deliveries(uid, queue, request)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::Settled { results, revision } => {
-                let results = results::delivery_results(results);
-                Ok(Response::new(v1::NackDeliveriesResponse { results, revision: revision.0 }))
-            }
-            other => Ok(other_outcome("nack_deliveries", &other)?),
-        }
+/// Naming a queue for dead letters needs the right to send to it.
+fn check_dead_letter_queue(ctx: &Context, operation: &ConfigureQueue) -> Result<(), Fault> {
+    operation.settings.dead_letter_queue.iter().flatten().try_for_each(|queue| scope::queue_send(&ctx.claims, queue))
+}
+
+impl Handler for v1::DeleteQueueRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(DeleteQueue { room: ctx.room, queue }, |_, outcome| match outcome {
+            Outcome::QueueDeleted { revision } => Ok(v1::DeleteQueueResponse { revision: revision.0 }),
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn extend_leases(
-        &self,
-        request: Request<v1::ExtendLeasesRequest>,
-    ) -> Result<Response<v1::ExtendLeasesResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::extend_leases(uid, queue, request)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::Settled { results, revision } => {
-                let results = results::delivery_results(results);
-                Ok(Response::new(v1::ExtendLeasesResponse { results, revision: revision.0 }))
-            }
-            other => Ok(other_outcome("extend_leases", &other)?),
-        }
+impl Handler for v1::SendItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let (sender, now) = (ctx.claims.participant.clone(), || ctx.leading.time.stamp());
+        write(admission::send_items(ctx.room, queue, sender, self, now)?, |_, outcome| sent(outcome))
     }
+}
 
-    async fn consume_items(
-        &self,
-        request: Request<v1::ConsumeItemsRequest>,
-    ) -> Result<Response<BoxStream<v1::ConsumeItemsResponse>>, Status> {
-        let claims = Arc::new(self.serving.claims(request.metadata())?);
-        let stream = self.serving.stream_name(request.metadata())?;
-        let v1::ConsumeItemsRequest { parent, consumer, window, lease } = request.into_inner();
-        let (Located { shard, leading, name, uid }, queue) = self.locate_queue(&claims, &parent).await?;
-        let unnamed = || own_name(&claims.participant, &stream);
+/// Returns the response to a send. Sessions also call it for sends that they do not decode.
+pub fn sent(outcome: Outcome) -> Result<v1::SendItemsResponse, Fault> {
+    match outcome {
+        Outcome::Sent { first_item, revision, duplicates } => {
+            Ok(v1::SendItemsResponse { first_item, revision: revision.0, duplicates })
+        }
+        other => Err(v1::SendItemsRequest::fault(other)),
+    }
+}
+
+impl Handler for v1::ReceiveItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let is_repeated = ctx.frame.is_some_and(|frame| frame.is_repeated);
+        // The items that the first attempt may have taken are gone, and a second attempt would lose more.
+        if is_repeated && self.take {
+            return Ok(Admitted::OutcomeUnknown);
+        }
+        let (participant, receiver) = (ctx.claims.participant.clone(), receiver(ctx, &self)?);
+        let receive = admission::receive_items(ctx.room, queue, participant, receiver, is_repeated, self)?;
+        let (shard, leading) = (ctx.shard.clone(), ctx.leading.clone());
+        Ok(Admitted::Receive(Box::pin(async move { receive::receive(&shard, &leading, receive).await })))
+    }
+}
+
+/// Returns the identity by which a repeated receive finds the deliveries of its first attempt.
+fn receiver(ctx: &Context, request: &v1::ReceiveItemsRequest) -> Result<Receiver, Fault> {
+    if let Some(Frame { session, sequence, .. }) = ctx.frame {
+        return Ok(Receiver::Session { session, sequence });
+    }
+    let participant = ctx.claims.participant.clone();
+    Ok(match fields::request_id(&request.request_id)? {
+        Some(request_id) => Receiver::Request { participant, request_id },
+        None if request.consumer.is_empty() => Receiver::Unnamed,
+        // The deliveries belong to the consumer, also on a stream.
+        None => Receiver::Consumer { participant },
+    })
+}
+
+impl StreamHandler for v1::ConsumeItemsRequest {
+    type Target = QueueName;
+
+    fn admit(self, ctx: &Context, queue: QueueName, stream: String) -> Result<Opening, Fault> {
+        let unnamed = || own_name(&ctx.claims.participant, &stream);
         let client_stream = ClientStream { name: stream.clone(), is_resumed: false };
-        let asked = admission::consume(queue, true, &consumer, window, lease, unnamed, client_stream)?;
-        let listener = Listener::Anybody;
-        let at = FeedPlace { shard, leading: leading.clone(), claims, room: uid, room_name: name, listener };
-        let wake = Arc::new(Notify::new());
-        let feed = feed::open(at, Subject::Deliveries(asked), Revision(0), wake.clone()).await?;
-        let elements = feed::stream(feed, wake, leading);
-        Ok(Response::new(Box::pin(elements.map(|element| element.map(v1::ConsumeItemsResponse::from)))))
+        let consume = admission::consume(queue, true, &self.consumer, self.window, self.lease, unnamed, client_stream)?;
+        Ok(Opening::of(Subject::Deliveries(consume), 0))
     }
+}
 
-    async fn create_queue(
-        &self,
-        request: Request<v1::CreateQueueRequest>,
-    ) -> Result<Response<v1::CreateQueueResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, name, uid }, queue) = self.locate_queue(&claims, &request.name).await?;
-        scope::queue_send(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::create_queue(uid, queue.clone(), request)?;
-        scope::queue_configure(&claims, &operation)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::QueueConfigured { revision } => {
-                let queue = reads::queue_now(&shard, &InRoom { uid, name }, &queue)?;
-                Ok(Response::new(v1::CreateQueueResponse { queue, revision: revision.0 }))
+impl Handler for v1::AckDeliveriesRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(admission::ack_deliveries(ctx.room, queue, self)?, |_, outcome| match outcome {
+            Outcome::Settled { results, revision } => {
+                Ok(v1::AckDeliveriesResponse { results: results::delivery_results(results), revision: revision.0 })
             }
-            other => Ok(other_outcome("create_queue", &other)?),
-        }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn update_queue(
-        &self,
-        request: Request<v1::UpdateQueueRequest>,
-    ) -> Result<Response<v1::UpdateQueueResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, name, uid }, queue) = self.locate_queue(&claims, &request.name).await?;
-        scope::queue_send(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::update_queue(uid, queue.clone(), request)?;
-        scope::queue_configure(&claims, &operation)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
-            Outcome::QueueConfigured { revision } => {
-                let queue = reads::queue_now(&shard, &InRoom { uid, name }, &queue)?;
-                Ok(Response::new(v1::UpdateQueueResponse { queue, revision: revision.0 }))
+impl Handler for v1::NackDeliveriesRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(admission::nack_deliveries(ctx.room, queue, self)?, |_, outcome| match outcome {
+            Outcome::Settled { results, revision } => {
+                Ok(v1::NackDeliveriesResponse { results: results::delivery_results(results), revision: revision.0 })
             }
-            other => Ok(other_outcome("update_queue", &other)?),
-        }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn delete_queue(
-        &self,
-        request: Request<v1::DeleteQueueRequest>,
-    ) -> Result<Response<v1::DeleteQueueResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.name).await?;
-        scope::queue_send(&claims, &queue)?;
-        let operation = Operation::DeleteQueue(DeleteQueue { room: uid, queue });
-        match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
-            Outcome::QueueDeleted { revision } => Ok(Response::new(v1::DeleteQueueResponse { revision: revision.0 })),
-            other => Ok(other_outcome("delete_queue", &other)?),
-        }
+impl Handler for v1::ExtendLeasesRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(admission::extend_leases(ctx.room, queue, self)?, |_, outcome| match outcome {
+            Outcome::Settled { results, revision } => {
+                Ok(v1::ExtendLeasesResponse { results: results::delivery_results(results), revision: revision.0 })
+            }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn cancel_items(
-        &self,
-        request: Request<v1::CancelItemsRequest>,
-    ) -> Result<Response<v1::CancelItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_send(&claims, &queue)?;
-        let request_id = request.request_id.clone();
-        let operation = admission::cancel_items(uid, queue, request)?;
-        match propose(&shard, &leading, &claims, &request_id, operation).await? {
+impl Handler for v1::CancelItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(admission::cancel_items(ctx.room, queue, self)?, |_, outcome| match outcome {
             Outcome::ItemsCancelled { results, revision } => {
-                let results = results::cancel_results(results);
-                Ok(Response::new(v1::CancelItemsResponse { results, revision: revision.0 }))
+                Ok(v1::CancelItemsResponse { results: results::cancel_results(results), revision: revision.0 })
             }
-            other => Ok(other_outcome("cancel_items", &other)?),
-        }
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn move_items(
-        &self,
-        request: Request<v1::MoveItemsRequest>,
-    ) -> Result<Response<v1::MoveItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, name, uid }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let to = match request.destination.as_str() {
-            "" => None,
-            destination => Some(destination.parse::<QueuePath>().map_err(Fault::from)?),
-        };
-        if to.as_ref().is_some_and(|to| to.room != name) {
-            return Err(Fault::field_invalid("destination", "must be a queue of the same room").into());
-        }
-        let to = to.map(|to| to.queue);
-        to.iter().try_for_each(|to| scope::queue_send(&claims, to))?;
-        let operation = admission::move_items(uid, queue, to, &request)?;
-        match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
-            Outcome::ItemsMoved { moved, left, revision } => Ok(Response::new(results::moved(moved, left, revision))),
-            other => Ok(other_outcome("move_items", &other)?),
-        }
+impl Handler for v1::MoveItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let to = (!self.destination.is_empty()).then(|| destination(ctx, &self.destination)).transpose()?;
+        write(admission::move_items(ctx.room, queue, to, &self)?, |_, outcome| match outcome {
+            Outcome::ItemsMoved { moved, left, revision } => Ok(results::moved(moved, left, revision)),
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn purge_items(
-        &self,
-        request: Request<v1::PurgeItemsRequest>,
-    ) -> Result<Response<v1::PurgeItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        let operation = admission::purge_items(uid, queue, &request)?;
-        match propose(&shard, &leading, &claims, &request.request_id, operation).await? {
-            Outcome::ItemsPurged { purged, left, revision } => {
-                Ok(Response::new(results::purged(purged, left, revision)))
-            }
-            other => Ok(other_outcome("purge_items", &other)?),
-        }
+/// Returns the queue that items move to, if the caller may send to it.
+fn destination(ctx: &Context, name: &str) -> Result<QueueName, Fault> {
+    let (room, queue) = QueueName::parse(name)?;
+    if room != ctx.room_name && ctx.frame.is_none() {
+        return Err(Fault::field_invalid("destination", "must be a queue of the same room"));
     }
+    ctx.check_room(&room)?;
+    scope::queue_send(&ctx.claims, &queue)?;
+    Ok(queue)
+}
 
-    async fn list_items(
-        &self,
-        request: Request<v1::ListItemsRequest>,
-    ) -> Result<Response<v1::ListItemsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, name, uid, .. }, queue) = self.locate_queue(&claims, &request.parent).await?;
-        scope::queue_receive(&claims, &queue)?;
-        match reads::list_items(shard, InRoom { uid, name }, queue, request).await? {
-            Body::ListItems(response) => Ok(Response::new(response)),
-            _ => Err(Fault::internal("list_items").into()),
-        }
+impl Handler for v1::PurgeItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        write(admission::purge_items(ctx.room, queue, &self)?, |_, outcome| match outcome {
+            Outcome::ItemsPurged { purged, left, revision } => Ok(results::purged(purged, left, revision)),
+            other => Err(Self::fault(other)),
+        })
     }
+}
 
-    async fn get_queue_stats(
-        &self,
-        request: Request<v1::GetQueueStatsRequest>,
-    ) -> Result<Response<v1::GetQueueStatsResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, leading, name, uid }, queue) = self.locate_queue(&claims, &request.name).await?;
-        scope::queue_list(&claims)?;
-        match reads::get_queue_stats(shard, leading, InRoom { uid, name }, queue, request).await? {
-            Body::GetQueueStats(response) => Ok(Response::new(*response)),
-            _ => Err(Fault::internal("get_queue_stats").into()),
-        }
+impl Handler for v1::ListItemsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        read(ctx, |ctx| async move { reads::list_items(&ctx.shard, ctx.room, &queue, self).await })
     }
+}
 
-    async fn get_queue(&self, request: Request<v1::GetQueueRequest>) -> Result<Response<v1::GetQueueResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let (Located { shard, name, uid, .. }, queue) = self.locate_queue(&claims, &request.name).await?;
-        scope::queue_list(&claims)?;
-        match reads::get_queue(shard, InRoom { uid, name }, queue, request).await? {
-            Body::GetQueue(response) => Ok(Response::new(*response)),
-            _ => Err(Fault::internal("get_queue").into()),
-        }
+impl Handler for v1::GetQueueStatsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        read(ctx, |ctx| async move {
+            reads::get_queue_stats(&ctx.shard, &ctx.leading, ctx.room, &ctx.room_name, &queue, self).await
+        })
     }
+}
 
-    async fn list_queues(
-        &self,
-        request: Request<v1::ListQueuesRequest>,
-    ) -> Result<Response<v1::ListQueuesResponse>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
-        let request = request.into_inner();
-        let Located { shard, name, uid, .. } = self.locate_room(&claims, &request.parent).await?;
-        scope::queue_list(&claims)?;
-        match reads::list_queues(shard, InRoom { uid, name }, request).await? {
-            Body::ListQueues(response) => Ok(Response::new(response)),
-            _ => Err(Fault::internal("list_queues").into()),
-        }
+impl Handler for v1::GetQueueRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        read(ctx, |ctx| async move { reads::get_queue(&ctx.shard, ctx.room, &ctx.room_name, &queue, self).await })
+    }
+}
+
+impl Handler for v1::ListQueuesRequest {
+    type Target = Room;
+
+    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
+        read(ctx, |ctx| async move { reads::list_queues(&ctx.shard, ctx.room, &ctx.room_name, self).await })
     }
 }

@@ -23,10 +23,9 @@ mod subscriptions;
 mod window;
 
 use std::pin::Pin;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_auth::Claims;
+use conclave_proto::methods::revision_of;
 use conclave_proto::received::{ReceivedBody, ReceivedFrame};
 use conclave_proto::v1;
 use conclave_proto::v1::client_frame::Body as Asked;
@@ -41,18 +40,17 @@ use futures::{FutureExt, Stream};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+use super::context::Context;
+use super::handler::{Admitted, Reply};
 use crate::events::feed::{self, Subject};
+use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
-use crate::queues::receive::{self, Receive};
-use crate::shard::Shard;
-use crate::shard::leadership::Leading;
 
-use admission::Admitted;
 use attach::Attachment;
 pub use attach::attach;
 use life::Life;
 pub use outbound::{Outbound, outbound};
-use replies::{Answer, Durable, Owing, frame, revision_of};
+use replies::{Answer, Owing, ReadFuture, frame};
 use subscriptions::{Opened, Reserved, Subscriptions};
 use window::Window;
 
@@ -65,14 +63,12 @@ const GATHER_FRAMES: usize = 64;
 
 pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Send>>;
 
-type ReceiveFuture = Pin<Box<dyn Future<Output = (Sequence, Result<v1::ReceiveItemsResponse, Fault>)> + Send>>;
+type ReceiveFuture = Pin<Box<dyn Future<Output = (Sequence, Result<Body, Fault>)> + Send>>;
 type OpeningFuture = Pin<Box<dyn Future<Output = Opened> + Send>>;
 
 /// A stream after its Welcome.
 pub struct Session {
-    shard: Arc<Shard>,
-    leading: Arc<Leading>,
-    claims: Arc<Claims>,
+    ctx: Context,
     at: Attachment,
     outbound: Outbound,
     life: Life,
@@ -86,7 +82,7 @@ pub struct Session {
     sent_to: Option<(Bytes, QueueName)>,
     /// Durable frames checked and not queued yet.
     gathered: Vec<Command>,
-    gathered_frames: Vec<(Sequence, Durable)>,
+    gathered_frames: Vec<(Sequence, Reply<Body>)>,
     gathered_bytes: usize,
     /// Those of them that are traced.
     gathered_passages: Vec<Passage>,
@@ -116,12 +112,10 @@ async fn reached(time: Option<Instant>) {
 }
 
 impl Session {
-    pub fn new(shard: Arc<Shard>, leading: Arc<Leading>, claims: Arc<Claims>, at: Attachment, out: Outbound) -> Self {
-        let life = Life::begin(&shard, &leading, &at);
+    pub fn new(ctx: Context, at: Attachment, out: Outbound) -> Self {
+        let life = Life::begin(&ctx, &at);
         Session {
-            shard,
-            leading,
-            claims,
+            ctx,
             at,
             outbound: out,
             life,
@@ -142,17 +136,17 @@ impl Session {
     /// Serves the stream to its end and says why it ended.
     pub async fn run(mut self, mut inbound: Inbound) {
         let end = self.serve(&mut inbound).await;
-        self.leading.streams.leave(self.at.session, self.at.attachment, || {
+        self.ctx.leading.streams.leave(self.at.session, self.at.attachment, || {
             if end.is_ok() {
                 // The client said that it leaves. One that is cut off may come back: its lease runs on.
-                self.leading.presence.session_left(self.at.session);
-                self.leading.awareness.session_left(self.at.session);
+                self.ctx.leading.presence.session_left(self.at.session);
+                self.ctx.leading.awareness.session_left(self.at.session);
             }
         });
         if !matches!(end, Err(End::Fault(_))) {
             // If the client is still alive, it resumes the session, which revokes the disconnect.
             let streams = std::mem::take(&mut self.subscriptions).into_deliveries();
-            self.shard.spawn(async move {
+            self.ctx.shard.spawn(async move {
                 for deliveries in streams {
                     deliveries.disconnect().await;
                 }
@@ -185,7 +179,7 @@ impl Session {
                 () = self.outbound.closed() => return Err(End::Client),
                 answers = self.owing.next() => match answers {
                     Ok(answers) => self.answer(answers).await?,
-                    Err(unproposed) => return Err(self.shard.unproposed(unproposed).into()),
+                    Err(unproposed) => return Err(self.ctx.shard.unproposed(unproposed).into()),
                 },
                 Some((sequence, result)) = self.receives.next() => self.answer_receive(sequence, result).await?,
                 Some(opened) = self.reopening.next() => self.reopened(opened).await?,
@@ -205,7 +199,7 @@ impl Session {
 
     /// Takes a frame and those that are ready behind it, so that they share a log entry.
     async fn take_ready(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
-        self.leading.presence.renew(self.at.session);
+        self.ctx.leading.presence.renew(self.at.session);
         self.take(first).await?;
         while self.gathered_frames.len() < GATHER_FRAMES && self.gathered_bytes < MAX_BATCH_BYTES {
             match inbound.next().now_or_never() {
@@ -236,34 +230,48 @@ impl Session {
         self.window.number(sequence)?;
         let admitted = match body {
             ReceivedBody::PlainSend(send) => self.admit_plain(send),
-            ReceivedBody::Asked(body) => self.admit(sequence, frame.subscription, *body).await,
+            ReceivedBody::Asked(body) => match *body {
+                Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
+                body => self.admit(sequence, body).await,
+            },
         };
         match admitted {
-            Ok(Admitted::Durable(kind, operation)) => match self.window.open(sequence, bytes) {
-                Ok(()) => self.gather(sequence, kind, operation, bytes),
+            Ok(Admitted::Write(operation, reply)) => match self.window.open(sequence, bytes) {
+                Ok(()) => self.gather(sequence, reply, operation, bytes),
                 Err(fault) => self.known(sequence, Err(fault)).await?,
             },
             Ok(Admitted::Read(read)) => {
+                let read = self.behind_events(read);
                 self.queue_gathered().await?;
                 self.owing.read(sequence, read);
             }
-            Ok(Admitted::Receive(request)) => {
+            Ok(Admitted::Receive(receive)) => {
                 // Queue what came before it: a receive sees the session's own sends.
                 self.queue_gathered().await?;
-                self.receives.push(self.run_receive(sequence, request));
+                self.receives.push(self.run_receive(sequence, receive));
             }
-            Ok(Admitted::Subscribe(subject, after)) => match self.subscriptions.reserve(frame.subscription) {
-                Ok(reserved) => {
-                    self.queue_gathered().await?;
-                    let opening = self.open_feed(reserved, subject, after);
-                    self.owing.opening(Box::pin(async move { (sequence, opening.await) }));
-                }
-                Err(fault) => self.known(sequence, Err(fault)).await?,
-            },
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
+            // As a body, because this fault would end the stream.
+            Ok(Admitted::OutcomeUnknown) => {
+                self.known(sequence, Ok(Body::Status(Fault::outcome_unknown().into()))).await?
+            }
             Err(fault) => self.known(sequence, Err(fault)).await?,
         }
         Ok(())
+    }
+
+    async fn subscribe(&mut self, sequence: Sequence, number: u64, request: v1::Subscribe) -> Result<(), End> {
+        let after = Revision(request.after_revision);
+        let subject = self.subject(number, request, sequence <= self.at.sent);
+        match subject.and_then(|subject| Ok((self.subscriptions.reserve(number)?, subject))) {
+            Ok((reserved, subject)) => {
+                self.queue_gathered().await?;
+                let opening = self.open_feed(reserved, subject, after);
+                self.owing.opening(Box::pin(async move { (sequence, opening.await) }));
+                Ok(())
+            }
+            Err(fault) => self.known(sequence, Err(fault)).await,
+        }
     }
 
     async fn take_unnumbered(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
@@ -291,7 +299,8 @@ impl Session {
                     Err(fault) => self.send_end_of(subscription, fault).await,
                 }
             }
-            Asked::AttachParticipant(request) => match self.attach(request) {
+            // A gateway that resumes the session attaches its participant again.
+            body @ Asked::AttachParticipant(_) => match self.admit(Sequence(0), body).await {
                 Ok(_) => Ok(()),
                 Err(fault) => self.send_end_of(0, fault).await,
             },
@@ -301,16 +310,17 @@ impl Session {
 
     fn open_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
         let (wake, turns) = (self.subscriptions.wake.clone(), self.subscriptions.turns.clone());
-        let opening = feed::open_in_turn(self.feed_place(), subject, after, wake, turns);
+        let opening =
+            feed::open_in_turn(self.ctx.feed_place(Listener::Session(self.at.session)), subject, after, wake, turns);
         Box::pin(async move { Opened { reserved, feed: opening.await } })
     }
 
-    fn gather(&mut self, sequence: Sequence, kind: Durable, operation: Operation, bytes: usize) {
+    fn gather(&mut self, sequence: Sequence, reply: Reply<Body>, operation: Operation, bytes: usize) {
         let origin = Origin::Session(SessionFrame {
             room: self.at.room,
             session: self.at.session,
             attachment: self.at.attachment,
-            owner: self.claims.participant.clone(),
+            owner: self.ctx.claims.participant.clone(),
             sequence,
             acknowledged: self.window.acknowledged(),
         });
@@ -320,7 +330,7 @@ impl Session {
             None => Some(command),
         };
         self.gathered.extend(apart);
-        self.gathered_frames.push((sequence, kind));
+        self.gathered_frames.push((sequence, reply));
         self.gathered_bytes += bytes;
     }
 
@@ -335,28 +345,28 @@ impl Session {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        let pause = self.leading.proposer.pause_after(std::mem::take(&mut self.gathered_bytes));
+        let pause = self.ctx.leading.proposer.pause_after(std::mem::take(&mut self.gathered_bytes));
         if !pause.is_zero() {
             self.paused_until = Some(Instant::now() + pause);
         }
         let commands = std::mem::take(&mut self.gathered);
         let frames = std::mem::take(&mut self.gathered_frames);
         let passage = self.gathered_passages.drain(..).collect();
-        match self.leading.proposer.queue(commands, passage).await {
+        match self.ctx.leading.proposer.queue(commands, passage).await {
             Ok(outcomes) => {
                 self.owing.proposed(outcomes, frames);
                 Ok(())
             }
-            Err(unproposed) => Err(self.shard.unproposed(unproposed).into()),
+            Err(unproposed) => Err(self.ctx.shard.unproposed(unproposed).into()),
         }
     }
 
     async fn answer(&mut self, answers: replies::Answers) -> Result<(), End> {
-        let (at, mut replies) = (self.at.in_room(), Vec::with_capacity(answers.len()));
+        let mut replies = Vec::with_capacity(answers.len());
         for (sequence, answer) in answers {
             let reply = match answer {
                 Ok(Answer::Body(body)) => Ok(body),
-                Ok(Answer::Outcome(kind, outcome)) => replies::reply(&self.shard, &at, kind, outcome)?,
+                Ok(Answer::Outcome(reply, outcome)) => replies::reply(&self.ctx, reply, outcome)?,
                 Ok(Answer::Opened(opened)) => {
                     self.answer_opened(sequence, opened).await?;
                     continue;
@@ -373,15 +383,11 @@ impl Session {
         Ok(())
     }
 
-    async fn answer_receive(
-        &mut self,
-        sequence: Sequence,
-        result: Result<v1::ReceiveItemsResponse, Fault>,
-    ) -> Result<(), End> {
-        if let Ok(response) = &result {
-            self.send_events_upto(response.revision).await?;
+    async fn answer_receive(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
+        if let Ok(body) = &result {
+            self.send_events_upto(revision_of(body)).await?;
         }
-        self.send_reply(sequence, result.map(Body::ReceiveItems)).await
+        self.send_reply(sequence, result).await
     }
 
     /// The answer comes before the first event.
@@ -413,14 +419,14 @@ impl Session {
         Ok(())
     }
 
-    fn run_receive(&self, sequence: Sequence, request: Receive) -> ReceiveFuture {
-        let (shard, leading) = (self.shard.clone(), self.leading.clone());
+    fn run_receive(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
+        let shard = self.ctx.shard.clone();
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
-            let mut result = receive::receive(&shard, &leading, request).await;
+            let mut result = receive.await;
             // An empty answer is a read: see `behind_events`.
             if has_followed
-                && result.as_ref().is_ok_and(|response| response.deliveries.is_empty())
+                && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await
             {
                 result = Err(fault);

@@ -13,8 +13,9 @@ use conclave_proto::v1::server_frame::Body;
 use futures::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Located, PublicApi};
-use crate::api::session::{Session, attach, outbound};
+use super::calls::PublicApi;
+use super::context::Context;
+use super::session::{Session, attach, outbound};
 use crate::faults::{self, Fault};
 
 #[tonic::async_trait]
@@ -33,16 +34,17 @@ impl SessionService for PublicApi {
         };
         let Asked::Hello(hello) = *first else { return Err(Fault::hello_expected().into()) };
         let RoomPath { room } = hello.room.parse::<RoomPath>().map_err(Fault::from)?;
-        let Located { shard, leading, name, uid } = self.locate(&claims, room).await?;
+        let ctx = Context::locate(&self.serving, claims, room).await?;
         let secrets = self.serving.secrets()?;
-        let (attachment, welcome) = attach(&shard, &leading, &claims, &secrets, name, uid, hello).await?;
+        let (attachment, welcome) = attach(&ctx, &secrets, hello).await?;
 
         let (outbound, replies) = outbound();
         let welcome = v1::ServerFrame { body: Some(Body::Welcome(welcome)), ..Default::default() };
         if outbound.try_send(welcome).is_err() {
             return Err(Fault::internal("welcome").into());
         }
-        let session = Session::new(shard.clone(), leading, claims, attachment, outbound);
+        let shard = ctx.shard.clone();
+        let session = Session::new(ctx, attachment, outbound);
         shard.spawn(session.run(Box::pin(inbound)));
         Ok(Response::new(Box::pin(replies)))
     }

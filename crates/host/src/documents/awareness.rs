@@ -15,24 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_auth::Claims;
 use conclave_proto::events::EncodedEvent;
-use conclave_proto::resource::DocumentResource;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_proto::v1::event::Kind;
-use conclave_types::limits::MAX_AWARENESS_BYTES;
-use conclave_types::{
-    DocumentNumber, DocumentPath, ParticipantName, Revision, RoomName, RoomUid, SessionId, Timestamp,
-};
+use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::documents;
 use crate::events::hub::{About, Audience, Channel, Hub, Published};
-use crate::faults::Fault;
-use crate::scope;
-use crate::shard::Shard;
 use crate::shard::leadership::Leading;
 use crate::shard::time::ShardTime;
 
@@ -60,30 +51,6 @@ struct Shown {
     participant: ParticipantName,
     session: Option<SessionId>,
     event: Arc<Published>,
-}
-
-/// Passes a payload on to everybody who has the document open; an empty one says that the sender has left it.
-pub async fn send(
-    shard: &Shard,
-    leading: &Leading,
-    claims: &Claims,
-    room: RoomUid,
-    room_name: &RoomName,
-    from: Option<SessionId>,
-    request: v1::SendAwarenessRequest,
-) -> Result<v1::SendAwarenessResponse, Fault> {
-    let DocumentResource { room: named, path } = request.name.parse()?;
-    if named != *room_name {
-        return Err(Fault::other_room());
-    }
-    scope::document_open(claims, &path)?;
-    if request.payload.len() > MAX_AWARENESS_BYTES {
-        return Err(Fault::too_large("payload", MAX_AWARENESS_BYTES, request.payload.len()));
-    }
-    let document = documents::open(shard, leading, room, &path, false, &claims.participant).await?;
-    let source = Source { document: (room, document.number), number: source_number(from, &claims.participant) };
-    let receivers = leading.awareness.show(&leading.hub, source, path, &claims.participant, from, request.payload);
-    Ok(v1::SendAwarenessResponse { receiver_count: receivers as u32 })
 }
 
 impl Awareness {
@@ -114,6 +81,21 @@ impl Awareness {
     /// A room was deleted: nobody is told.
     pub fn forget_room(&self, room: RoomUid) {
         self.shown.lock().sources.forget_room(room);
+    }
+
+    /// Passes a payload on to all streams that have the document open, and returns their number. An empty payload says
+    /// that the sender has left the document.
+    pub fn send(
+        &self,
+        hub: &Hub,
+        document: (RoomUid, DocumentNumber),
+        path: DocumentPath,
+        sender: &ParticipantName,
+        session: Option<SessionId>,
+        payload: Bytes,
+    ) -> usize {
+        let source = Source { document, number: source_number(session, sender) };
+        self.show(hub, source, path, sender, session, payload)
     }
 
     /// Publishes a payload and returns how many streams it was handed to.

@@ -5,16 +5,14 @@ use std::sync::Arc;
 use conclave_auth::Claims;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
-use conclave_proto::v1::server_frame::Body;
 use conclave_room::{DocumentView, read};
-use conclave_types::{DocumentPath, RoomName};
+use conclave_types::{DocumentPath, RoomName, RoomUid};
 
 use super::join::{Whole, unreadable};
 use super::pages::{Page, Part, Source, outdated};
 use super::{find, versions};
 use crate::faults::Fault;
 use crate::fields;
-use crate::rooms::InRoom;
 use crate::shard::{Shard, broken};
 
 /// Documents read at once while a page is gathered.
@@ -22,18 +20,19 @@ const LIST_STEP: usize = 1_000;
 
 /// A document as JSON, or a value of it, now or at a version, made on the workers: it has to be loaded for that.
 pub async fn describe(
-    shard: Arc<Shard>,
-    at: InRoom,
+    shard: &Shard,
+    room: RoomUid,
+    room_name: &RoomName,
     path: DocumentPath,
     request: v1::DescribeDocumentRequest,
-) -> Result<Body, Fault> {
+) -> Result<v1::DescribeDocumentResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
     let part = Part::parse(request.page_bytes, &request.page_token)?;
     if !request.pointer.is_empty() && !request.pointer.starts_with('/') {
         return Err(Fault::field_invalid("pointer", "is no JSON Pointer: it begins with /"));
     }
-    let found = find(&shard, at.uid, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let (whole, version) = (Whole::of(&shard, at.uid, found.number), versions::optional(request.version));
+    let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
+    let (whole, version) = (Whole::of(shard, room, found.number), versions::optional(request.version));
     let header = whole.header()?;
     let source = Source {
         group: whole.group,
@@ -54,8 +53,8 @@ pub async fn describe(
     let page = part.cut(&json, source.revision)?;
     last_cut.follow(source, json, &page);
     let Page { json, next_page_token } = page;
-    let (document, revision) = (Some(resource(&at.name, &header.document)), header.revision.0);
-    Ok(Body::DescribeDocument(v1::DescribeDocumentResponse { document, json, revision, next_page_token }))
+    let (document, revision) = (Some(resource(room_name, &header.document)), header.revision.0);
+    Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
 }
 
 fn json(whole: &Whole, source: &Source) -> Result<Arc<str>, Fault> {
@@ -73,11 +72,12 @@ fn json(whole: &Whole, source: &Source) -> Result<Arc<str>, Fault> {
 /// One page of the documents that the claims allow. Those between that they do not allow are passed over, so a page costs
 /// at most the room's documents; the next page's token names nothing that was not listed.
 pub async fn list(
-    shard: Arc<Shard>,
-    at: InRoom,
-    claims: Arc<Claims>,
+    shard: &Shard,
+    room: RoomUid,
+    room_name: &RoomName,
+    claims: &Claims,
     request: v1::ListDocumentsRequest,
-) -> Result<Body, Fault> {
+) -> Result<v1::ListDocumentsResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
     let size = fields::page_size(request.page_size)?;
     let mut after = match request.page_token.as_str() {
@@ -92,7 +92,7 @@ pub async fn list(
     let tables = crate::shard::tables::EngineTables(&*view);
     let mut listed = Vec::new();
     loop {
-        let step = read::list_documents(&tables, shard.group_id(), at.uid, after, LIST_STEP).map_err(broken)?;
+        let step = read::list_documents(&tables, shard.group_id(), room, after, LIST_STEP).map_err(broken)?;
         let is_last = step.len() < LIST_STEP;
         after = step.last().map(|document| document.path.clone());
         listed.extend(step.into_iter().filter(|document| claims.may_open(&document.path)));
@@ -106,9 +106,9 @@ pub async fn list(
         Some(last) if more => last.path.to_string(),
         _ => String::new(),
     };
-    let documents = listed.iter().map(|document| resource(&at.name, document)).collect();
-    let revision = read::revision(&tables, shard.group_id(), at.uid).map_err(broken)?.unwrap_or_default().0;
-    Ok(Body::ListDocuments(v1::ListDocumentsResponse { documents, next_page_token, revision }))
+    let documents = listed.iter().map(|document| resource(room_name, document)).collect();
+    let revision = read::revision(&tables, shard.group_id(), room).map_err(broken)?.unwrap_or_default().0;
+    Ok(v1::ListDocumentsResponse { documents, next_page_token, revision })
 }
 
 fn resource(room: &RoomName, document: &DocumentView) -> v1::Document {

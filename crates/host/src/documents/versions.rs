@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use conclave_document::compare::TextChange;
 use conclave_document::{Comparison, State, compare};
-use conclave_proto::resource::DocumentResource;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_room::operation::{CreateVersion, DeleteVersion};
@@ -42,9 +41,8 @@ pub fn admit_create(
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
 }
 
-pub fn admit_delete(room: RoomUid, request: &v1::DeleteDocumentVersionRequest) -> Result<Operation, Fault> {
-    let DocumentResource { path, .. } = request.name.parse::<DocumentResource>()?;
-    let version = required("version", request.version)?;
+pub fn admit_delete(room: RoomUid, path: DocumentPath, version: u64) -> Result<Operation, Fault> {
+    let version = required("version", version)?;
     Ok(Operation::DeleteVersion(DeleteVersion { room, path, version }))
 }
 

@@ -1,4 +1,4 @@
-//! Messages on their way in: the ephemeral ones through the hub alone, the durable ones into the log.
+//! Sends ephemeral messages, which go through the hub and are never stored.
 //!
 //! An ephemeral message costs one encoding and one place in the ring of the room's channel, however many listen, and for
 //! each listener a look at a flag and, if its stream sleeps, a wake. Sketch, for 4,000 messages of 100 bytes a second to
@@ -14,12 +14,9 @@ use std::sync::Arc;
 use conclave_auth::Claims;
 use conclave_proto::events::EncodedEvent;
 use conclave_proto::messages::encode_given_message;
-use conclave_proto::resource::RoomPath;
 use conclave_proto::v1;
-use conclave_room::Operation;
-use conclave_room::operation::PostMessage;
 use conclave_types::limits::MAX_RECEIVERS;
-use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId};
+use conclave_types::{Revision, RoomUid, SessionId};
 
 use crate::events::hub::{About, Audience, Channel, Published};
 use crate::faults::Fault;
@@ -32,14 +29,9 @@ pub fn send(
     leading: &Leading,
     claims: &Claims,
     room: RoomUid,
-    room_name: &RoomName,
     from: Option<SessionId>,
     request: v1::SendEphemeralRequest,
 ) -> Result<v1::SendEphemeralResponse, Fault> {
-    let RoomPath { room: named } = request.parent.parse()?;
-    if named != *room_name {
-        return Err(Fault::other_room());
-    }
     match request.to.len() {
         0 => scope::messaging_broadcast(claims)?,
         1..=MAX_RECEIVERS => scope::messaging_send(claims)?,
@@ -77,9 +69,4 @@ fn audience(
     names.dedup();
     names.retain(|name| missing.binary_search(name).is_err());
     Ok((Audience::Only(holders.into()), names, missing))
-}
-
-/// The operation that posts a message to the room's log.
-pub fn admit_post(room: RoomUid, sender: ParticipantName, request: v1::PostMessageRequest) -> Result<Operation, Fault> {
-    Ok(Operation::PostMessage(PostMessage { room, sender, message: encode_given_message(request.message.as_ref())? }))
 }

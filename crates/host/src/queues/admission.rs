@@ -1,4 +1,4 @@
-//! Requests about queues.
+//! Checks the fields of requests about queues, and turns them into operations.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -135,14 +135,6 @@ pub fn extend_leases(room: RoomUid, queue: QueueName, request: v1::ExtendLeasesR
     Ok(Operation::ExtendLeases(ExtendLeases { room, queue, deliveries, lease_ms: lease(request.lease)? }))
 }
 
-pub fn create_queue(room: RoomUid, queue: QueueName, request: v1::CreateQueueRequest) -> Result<Operation, Fault> {
-    configure(room, queue, Configure::Create, request.settings)
-}
-
-pub fn update_queue(room: RoomUid, queue: QueueName, request: v1::UpdateQueueRequest) -> Result<Operation, Fault> {
-    configure(room, queue, Configure::Update, request.settings)
-}
-
 pub fn cancel_items(room: RoomUid, queue: QueueName, request: v1::CancelItemsRequest) -> Result<Operation, Fault> {
     batch_size("items", request.items.len())?;
     Ok(Operation::CancelItems(CancelItems { room, queue, items: request.items }))
@@ -255,17 +247,17 @@ fn deliveries(ids: &[v1::DeliveryId]) -> Result<Vec<DeliveryId>, Fault> {
     Ok(ids.iter().map(|id| DeliveryId { item: id.item, attempt: id.attempt }).collect())
 }
 
-fn configure(
+pub fn configure(
     room: RoomUid,
     queue: QueueName,
     how: Configure,
     settings: Option<v1::QueueSettings>,
-) -> Result<Operation, Fault> {
+) -> Result<ConfigureQueue, Fault> {
     let settings = patch(settings.unwrap_or_default())?;
     if settings.dead_letter_queue == Some(Some(queue.clone())) {
         return Err(Fault::field_invalid("settings.dead_letter_queue", "must be another queue"));
     }
-    Ok(Operation::ConfigureQueue(ConfigureQueue { room, queue, how, settings }))
+    Ok(ConfigureQueue { room, queue, how, settings })
 }
 
 fn patch(asked: v1::QueueSettings) -> Result<SettingsPatch, Fault> {

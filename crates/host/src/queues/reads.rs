@@ -1,20 +1,16 @@
 //! Queues: sizes, settings and rates, items and consumers.
 
-use std::sync::Arc;
-
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as ToldOverflow, State as ToldState};
-use conclave_proto::v1::server_frame::Body;
 use conclave_room::read::{self, ConsumerView, ItemPlace, ItemView, QueueStats};
 use conclave_room::{Overflow, QueueSettings, QueueState, QueueTotals, QueueView, Refusal};
 use conclave_room_wire::items;
 use conclave_room_wire::refusal::refused;
-use conclave_types::{QueueName, RoomName};
+use conclave_types::{QueueName, RoomName, RoomUid};
 
 use crate::faults::{self, Fault};
 use crate::fields;
-use crate::rooms::InRoom;
 use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
@@ -24,18 +20,24 @@ const PAGE_BYTES: usize = 512 << 10;
 const MAX_CONSUMERS: usize = 1_000;
 
 pub async fn get_queue(
-    shard: Arc<Shard>,
-    at: InRoom,
-    name: QueueName,
+    shard: &Shard,
+    room: RoomUid,
+    room_name: &RoomName,
+    name: &QueueName,
     request: v1::GetQueueRequest,
-) -> Result<Body, Fault> {
+) -> Result<v1::GetQueueResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let queue = queue_now(&shard, &at, &name)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
-    let revision = shard.room_revision(at.uid)?.0;
-    Ok(Body::GetQueue(Box::new(v1::GetQueueResponse { queue: Some(queue), revision })))
+    let queue = queue_now(shard, room, room_name, name)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
+    let revision = shard.room_revision(room)?.0;
+    Ok(v1::GetQueueResponse { queue: Some(queue), revision })
 }
 
-pub async fn list_queues(shard: Arc<Shard>, at: InRoom, request: v1::ListQueuesRequest) -> Result<Body, Fault> {
+pub async fn list_queues(
+    shard: &Shard,
+    room: RoomUid,
+    room_name: &RoomName,
+    request: v1::ListQueuesRequest,
+) -> Result<v1::ListQueuesResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
     let after = match request.page_token.as_str() {
         "" => None,
@@ -46,31 +48,32 @@ pub async fn list_queues(shard: Arc<Shard>, at: InRoom, request: v1::ListQueuesR
         ),
     };
     let size = fields::page_size(request.page_size)?;
-    let mut views = read::list_queues(&shard.tables(), shard.group_id(), at.uid, after, size + 1).map_err(broken)?;
+    let mut views = read::list_queues(&shard.tables(), shard.group_id(), room, after, size + 1).map_err(broken)?;
     let more = views.len() > size;
     views.truncate(size);
     let next_page_token = match views.last() {
         Some(last) if more => last.name.to_string(),
         _ => String::new(),
     };
-    let queues = views.iter().map(|view| queue(&at.name, view)).collect();
-    let revision = shard.room_revision(at.uid)?.0;
-    Ok(Body::ListQueues(v1::ListQueuesResponse { queues, next_page_token, revision }))
+    let queues = views.iter().map(|view| queue(room_name, view)).collect();
+    let revision = shard.room_revision(room)?.0;
+    Ok(v1::ListQueuesResponse { queues, next_page_token, revision })
 }
 
 pub async fn get_queue_stats(
-    shard: Arc<Shard>,
-    leading: Arc<Leading>,
-    at: InRoom,
-    name: QueueName,
+    shard: &Shard,
+    leading: &Leading,
+    room: RoomUid,
+    room_name: &RoomName,
+    name: &QueueName,
     request: v1::GetQueueStatsRequest,
-) -> Result<Body, Fault> {
+) -> Result<v1::GetQueueStatsResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
     let (tables, group, now) = (shard.tables(), shard.group_id(), leading.time.stamp());
-    let view = queue_now(&shard, &at, &name)?;
-    let stats = read::queue_stats(&tables, group, at.uid, &name, now).map_err(broken)?;
+    let view = queue_now(shard, room, room_name, name)?;
+    let stats = read::queue_stats(&tables, group, room, name, now).map_err(broken)?;
     let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
-    let consumers = read::consumers(&tables, group, at.uid, &name, MAX_CONSUMERS).map_err(broken)?;
+    let consumers = read::consumers(&tables, group, room, name, MAX_CONSUMERS).map_err(broken)?;
     let QueueStats { oldest, sent_rate, delivered_rate, acked_rate, dead_letter_queue, dead_letters } = stats;
     let stats = v1::QueueStats {
         oldest_age: oldest.map(|oldest| duration_of_ms(now.since_ms(oldest))),
@@ -79,19 +82,19 @@ pub async fn get_queue_stats(
         acked_rate,
         dead_letter_queue: dead_letter_queue.to_string(),
         dead_count: dead_letters,
-        waiting_receivers: u32::try_from(leading.waiters.waiting(at.uid, &name)).unwrap_or(u32::MAX),
+        waiting_receivers: u32::try_from(leading.waiters.waiting(room, name)).unwrap_or(u32::MAX),
         consumers: consumers.into_iter().map(consumer).collect(),
     };
-    let revision = shard.room_revision(at.uid)?.0;
-    Ok(Body::GetQueueStats(Box::new(v1::GetQueueStatsResponse { queue: Some(view), stats: Some(stats), revision })))
+    let revision = shard.room_revision(room)?.0;
+    Ok(v1::GetQueueStatsResponse { queue: Some(view), stats: Some(stats), revision })
 }
 
 pub async fn list_items(
-    shard: Arc<Shard>,
-    at: InRoom,
-    name: QueueName,
+    shard: &Shard,
+    room: RoomUid,
+    name: &QueueName,
     request: v1::ListItemsRequest,
-) -> Result<Body, Fault> {
+) -> Result<v1::ListItemsResponse, Fault> {
     let place = match v1::ItemState::try_from(request.state) {
         Ok(v1::ItemState::Unspecified | v1::ItemState::Ready) => ItemPlace::Ready,
         Ok(v1::ItemState::Leased) => ItemPlace::InFlight,
@@ -108,14 +111,14 @@ pub async fn list_items(
     };
     shard.ready_to_read(request.consistency).await?;
     let (tables, group) = (shard.tables(), shard.group_id());
-    let page = read::items(&tables, group, at.uid, &name, place, after.as_deref(), (size, PAGE_BYTES));
+    let page = read::items(&tables, group, room, name, place, after.as_deref(), (size, PAGE_BYTES));
     let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
     let is_full = views.len() >= size || views.iter().map(ItemView::page_bytes).sum::<usize>() >= PAGE_BYTES;
     let next_page_token = last.filter(|_| is_full).map(|last| token(&last)).unwrap_or_default();
     let items = views.into_iter().map(items::queue_item).collect::<Result<_, _>>();
     let items = items.map_err(|reason| faults::unreadable(&reason))?;
-    let revision = shard.room_revision(at.uid)?.0;
-    Ok(Body::ListItems(v1::ListItemsResponse { items, next_page_token, revision }))
+    let revision = shard.room_revision(room)?.0;
+    Ok(v1::ListItemsResponse { items, next_page_token, revision })
 }
 
 /// A position in a queue as two hexadecimal digits a byte.
@@ -135,9 +138,14 @@ fn position(token: &str) -> Option<Vec<u8>> {
 }
 
 /// A queue as it is on this replica.
-pub fn queue_now(shard: &Shard, at: &InRoom, name: &QueueName) -> Result<Option<v1::Queue>, Fault> {
-    let view = read::queue(&shard.tables(), shard.group_id(), at.uid, name).map_err(broken)?;
-    Ok(view.map(|view| queue(&at.name, &view)))
+pub fn queue_now(
+    shard: &Shard,
+    room: RoomUid,
+    room_name: &RoomName,
+    name: &QueueName,
+) -> Result<Option<v1::Queue>, Fault> {
+    let view = read::queue(&shard.tables(), shard.group_id(), room, name).map_err(broken)?;
+    Ok(view.map(|view| queue(room_name, &view)))
 }
 
 fn queue(room: &RoomName, view: &QueueView) -> v1::Queue {

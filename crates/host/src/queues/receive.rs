@@ -186,7 +186,7 @@ pub async fn propose_lease(
     operation: Operation,
 ) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
     let origin = Origin::Call { participant };
-    match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
+    match leading.proposer.propose_in_turn(Command { origin, operation }).await? {
         Outcome::Leased { deliveries, revision } => {
             if !deliveries.is_empty() {
                 reached(Point::LeaseCommitted);

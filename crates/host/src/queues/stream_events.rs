@@ -64,7 +64,7 @@ async fn record(leading: &Leading, id: &ConsumerId, event: StreamEvent) -> Resul
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };
     let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
-    match leading.proposer.propose_in_turn(Command { origin, operation }).await.map_err(faults::unproposed)? {
+    match leading.proposer.propose_in_turn(Command { origin, operation }).await? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::other_outcome("consume", &other)),

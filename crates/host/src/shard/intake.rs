@@ -10,8 +10,6 @@ use std::time::Duration;
 use conclave_storage::Engine;
 use conclave_telemetry::instruments::HostInstruments;
 
-use crate::shard::proposer::Unproposed;
-
 /// Makes 64 KiB wait 1 ms at a pressure of 0.1, 30 ms at 0.5 and a second at 1.
 const WAIT_MS_PER_BYTE: f64 = 1.0 / 65_536.0;
 const STEEPNESS: f64 = 7.0;
@@ -26,17 +24,22 @@ pub struct Intake {
     instruments: Arc<HostInstruments>,
 }
 
+/// A write would have to wait too long.
+pub struct Overloaded {
+    pub retry_after: Duration,
+}
+
 impl Intake {
     pub fn new(engine: Arc<dyn Engine>, instruments: Arc<HostInstruments>) -> Arc<Intake> {
         Arc::new(Intake { engine, instruments })
     }
 
     /// Returns when a call with so many bytes may be proposed, or refuses it.
-    pub async fn admit(&self, bytes: usize) -> Result<(), Unproposed> {
+    pub async fn admit(&self, bytes: usize) -> Result<(), Overloaded> {
         let wait = wait_for(bytes, self.engine.pressure());
         if wait > LONGEST_WAIT {
             self.instruments.writes_refused.add(1);
-            return Err(Unproposed::Overloaded { retry_after: wait.min(LONGEST_RETRY) });
+            return Err(Overloaded { retry_after: wait.min(LONGEST_RETRY) });
         }
         if !wait.is_zero() {
             self.instruments.writes_slowed.record_time(wait);

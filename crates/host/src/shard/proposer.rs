@@ -23,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use self::anticipation::Anticipation;
-use crate::faults::OVERLOADED_RETRY;
-use crate::shard::intake::Intake;
+use crate::faults::{Fault, OVERLOADED_RETRY};
+use crate::shard::intake::{Intake, Overloaded};
 use crate::shard::level::AgreedLevel;
 use crate::shard::time::ShardTime;
 
@@ -45,6 +45,16 @@ pub enum Unproposed {
     /// Never appended: the shard or the store has more work than it takes.
     #[error("the shard is overloaded")]
     Overloaded { retry_after: Duration },
+}
+
+impl From<Unproposed> for Fault {
+    fn from(unproposed: Unproposed) -> Fault {
+        match unproposed {
+            Unproposed::NotLeader => Fault::not_leader(None, 0),
+            Unproposed::Unknown => Fault::outcome_unknown(),
+            Unproposed::Overloaded { retry_after } => Fault::overloaded(retry_after),
+        }
+    }
 }
 
 struct Proposal {
@@ -100,7 +110,8 @@ impl Proposer {
     /// Queues a client's command and waits for its outcome. Slowed while the store is behind; refuses at once when the queue
     /// is full.
     pub async fn propose(&self, command: Command) -> Result<Outcome, Unproposed> {
-        self.intake.admit(bytes_of(std::slice::from_ref(&command))).await?;
+        let admitted = self.intake.admit(bytes_of(std::slice::from_ref(&command))).await;
+        admitted.map_err(|Overloaded { retry_after }| Unproposed::Overloaded { retry_after })?;
         let room = self.room.clone().try_acquire_owned().map_err(|error| match error {
             TryAcquireError::NoPermits => Unproposed::Overloaded { retry_after: OVERLOADED_RETRY },
             TryAcquireError::Closed => Unproposed::NotLeader,

@@ -9,6 +9,7 @@ use conclave_types::RoomName;
 use tokio::sync::watch;
 
 use super::attach::Attachment;
+use crate::api::context::Context;
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::Leading;
@@ -22,9 +23,10 @@ pub struct Life {
 }
 
 impl Life {
-    pub fn begin(shard: &Arc<Shard>, leading: &Arc<Leading>, at: &Attachment) -> Life {
+    pub fn begin(ctx: &Context, at: &Attachment) -> Life {
+        let Context { shard, leading, room_name, .. } = ctx.clone();
         let ended = leading.streams.join(at.session, at.room, at.attachment);
-        Life { shard: shard.clone(), leading: leading.clone(), room_name: at.room_name.clone(), ended }
+        Life { shard, leading, room_name, ended }
     }
 
     /// Waits for the end and says why it came.

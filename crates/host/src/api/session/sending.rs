@@ -1,12 +1,13 @@
 //! Puts a session's replies and events on its stream.
 
+use conclave_proto::methods::revision_of;
 use conclave_proto::v1;
 use conclave_proto::v1::server_frame::Body;
 use conclave_types::Sequence;
 use futures::StreamExt;
 
 use super::outbound::{Place, Unsent};
-use super::replies::{frame, revision_of};
+use super::replies::frame;
 use super::{End, Session, subscriptions};
 use crate::events::feed::Element;
 use crate::faults::{self, Fault};

@@ -48,26 +48,20 @@ pub fn stream(
     pulled.right_stream()
 }
 
-/// The responses of all followed methods have the same three bodies.
-macro_rules! response {
-    ($response:ident, $body:path) => {
-        impl From<Element> for v1::$response {
+/// The elements of all streams have the same three bodies.
+macro_rules! elements {
+    ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {$(
+        impl From<Element> for v1::$element {
             fn from(Element { revision, body }: Element) -> Self {
-                use $body as Body;
                 let body = match body {
-                    ElementBody::Events(batch) => Body::EventBatch(batch),
-                    ElementBody::Gap(gap) => Body::Gap(gap),
-                    ElementBody::Live(live) => Body::Live(live),
+                    ElementBody::Events(batch) => v1::$module::Body::EventBatch(batch),
+                    ElementBody::Gap(gap) => v1::$module::Body::Gap(gap),
+                    ElementBody::Live(live) => v1::$module::Body::Live(live),
                 };
-                v1::$response { revision, body: Some(body) }
+                v1::$element { revision, body: Some(body) }
             }
         }
-    };
+    )*};
 }
 
-response!(WatchRoomResponse, v1::watch_room_response::Body);
-response!(FollowMessagesResponse, v1::follow_messages_response::Body);
-response!(ReceiveEphemeralResponse, v1::receive_ephemeral_response::Body);
-response!(WatchParticipantsResponse, v1::watch_participants_response::Body);
-response!(OpenDocumentResponse, v1::open_document_response::Body);
-response!(ConsumeItemsResponse, v1::consume_items_response::Body);
+conclave_proto::for_each_stream!(elements);

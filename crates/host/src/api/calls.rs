@@ -1,0 +1,92 @@
+//! Serves unary calls and server streams by their handlers.
+
+use std::sync::Arc;
+
+use conclave_auth::Claims;
+use conclave_proto::methods::Call;
+use conclave_room::{Command, Operation, Origin, Outcome};
+use futures::StreamExt;
+use tokio::sync::Notify;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status};
+
+use super::context::Context;
+use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
+use crate::events::feed::{self, Element};
+use crate::faults::Fault;
+use crate::fields;
+use crate::serving::Serving;
+use crate::shard::Shard;
+use crate::shard::leadership::Leading;
+
+/// The public services over one host's shards.
+#[derive(Clone)]
+pub struct PublicApi {
+    pub serving: Arc<Serving>,
+}
+
+/// A unary method. Those that work in an existing room implement [`Handler`] instead.
+pub trait Unary: Call {
+    fn serve(self, serving: &Serving, claims: Claims) -> impl Future<Output = Result<Self::Response, Fault>> + Send;
+}
+
+impl<R: Handler> Unary for R {
+    async fn serve(self, serving: &Serving, claims: Claims) -> Result<R::Response, Fault> {
+        let (room_name, target) = handler::resolve(&claims, &self)?;
+        let ctx = Context::locate(serving, Arc::new(claims), room_name).await?;
+        let request_id = self.request_id().to_owned();
+        match handler::admit(&ctx, self, target).await? {
+            Admitted::Write(operation, reply) => {
+                let outcome = propose(&ctx.shard, &ctx.leading, &ctx.claims, &request_id, operation).await?;
+                reply(&ctx, outcome)
+            }
+            Admitted::Read(work) | Admitted::Receive(work) => work.await,
+            Admitted::Done(response) => Ok(response),
+            Admitted::OutcomeUnknown => Err(Fault::outcome_unknown()),
+        }
+    }
+}
+
+impl PublicApi {
+    pub async fn unary<R: Unary>(&self, request: Request<R>) -> Result<Response<R::Response>, Status> {
+        let claims = self.serving.claims(request.metadata())?;
+        Ok(Response::new(request.into_inner().serve(&self.serving, claims).await?))
+    }
+
+    pub async fn stream<R>(&self, request: Request<R>) -> Result<Response<BoxStream<R::Response>>, Status>
+    where
+        R: StreamHandler<Response: From<Element>>,
+    {
+        let claims = self.serving.claims(request.metadata())?;
+        let stream = self.serving.stream_name(request.metadata())?;
+        let request = request.into_inner();
+        let (room_name, target) = handler::resolve(&claims, &request)?;
+        let ctx = Context::locate(&self.serving, Arc::new(claims), room_name).await?;
+        handler::authorize(&ctx, &R::METHOD, &target)?;
+        let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
+        let wake = Arc::new(Notify::new());
+        let feed = feed::open(ctx.feed_place(listener), subject, after, wake.clone()).await?;
+        let responses = feed::stream(feed, wake, ctx.leading).map(move |element| {
+            // Dropped with the stream.
+            let _ = &held;
+            element.map(Into::into)
+        });
+        Ok(Response::new(Box::pin(responses)))
+    }
+}
+
+/// Proposes the operation of a unary call, and returns its outcome or refusal.
+pub async fn propose(
+    shard: &Shard,
+    leading: &Leading,
+    claims: &Claims,
+    request_id: &str,
+    operation: Operation,
+) -> Result<Outcome, Fault> {
+    let participant = claims.participant.clone();
+    let origin = match fields::request_id(request_id)? {
+        Some(request_id) => Origin::Request { project: claims.project.clone(), participant, request_id },
+        None => Origin::Call { participant },
+    };
+    leading.proposer.propose(Command { origin, operation }).await.map_err(|unproposed| shard.unproposed(unproposed))
+}

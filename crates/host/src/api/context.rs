@@ -1,0 +1,62 @@
+//! The caller and the room of a request.
+
+use std::sync::Arc;
+
+use conclave_auth::Claims;
+use conclave_telemetry::trace;
+use conclave_types::{RoomName, RoomUid, Sequence, SessionId};
+
+use crate::events::feed::FeedPlace;
+use crate::events::hub::Listener;
+use crate::faults::Fault;
+use crate::scope;
+use crate::serving::Serving;
+use crate::shard::Shard;
+use crate::shard::leadership::Leading;
+
+/// A caller in a room whose shard this host leads.
+#[derive(Clone)]
+pub struct Context {
+    pub shard: Arc<Shard>,
+    pub leading: Arc<Leading>,
+    pub claims: Arc<Claims>,
+    pub room: RoomUid,
+    pub room_name: RoomName,
+    /// None for a unary call.
+    pub frame: Option<Frame>,
+}
+
+/// The session frame that carries a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Frame {
+    pub session: SessionId,
+    pub sequence: Sequence,
+    /// True if an earlier stream of the session has sent the frame already.
+    pub is_repeated: bool,
+}
+
+impl Context {
+    /// Looks a room up. Fails if the claims do not open it, or if another host leads its shard.
+    pub async fn locate(serving: &Serving, claims: Arc<Claims>, room_name: RoomName) -> Result<Context, Fault> {
+        scope::in_room(&claims, &room_name)?;
+        trace::in_room(&tracing::Span::current(), room_name.as_str());
+        let (shard, slot) = serving.shard_of(&claims, &room_name)?;
+        let leading = shard.leading()?;
+        let room = shard.find_room(slot, &claims.project, &room_name).await?;
+        Ok(Context { shard, leading, claims, room, room_name, frame: None })
+    }
+
+    pub fn session(&self) -> Option<SessionId> {
+        self.frame.map(|frame| frame.session)
+    }
+
+    /// Refuses a name of another room.
+    pub fn check_room(&self, named: &RoomName) -> Result<(), Fault> {
+        if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
+    }
+
+    pub fn feed_place(&self, listener: Listener) -> FeedPlace {
+        let Context { shard, leading, claims, room, room_name, .. } = self.clone();
+        FeedPlace { shard, leading, claims, room, room_name, listener }
+    }
+}

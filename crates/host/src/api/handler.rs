@@ -1,0 +1,116 @@
+//! The interface of a method on the host. `docs/design/extending.md` shows how to add one.
+
+use conclave_auth::Claims;
+use conclave_proto::methods::{Call, Method};
+use conclave_room::{Operation, Outcome};
+use conclave_room_wire::refusal::refused;
+use conclave_types::{Revision, RoomName};
+use futures::future::BoxFuture;
+
+use super::context::Context;
+use super::target::Target;
+use crate::events::feed::Subject;
+use crate::events::hub::Listener;
+use crate::faults::{self, Fault};
+use crate::presence::Held;
+use crate::scope;
+
+/// A method with one response, implemented for its request. It serves the unary call and the session frame.
+pub trait Handler: Call {
+    /// The kind of resource in field 1 of the request.
+    type Target: Target;
+
+    /// Checks the fields of the request and returns the work to do. The method's scope has been checked already.
+    ///
+    /// A session reads no further frame until this returns, so slow work belongs into [`read`].
+    fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
+
+    /// Returns the error for an outcome that is not the expected one: a refusal, or a bug.
+    fn fault(outcome: Outcome) -> Fault {
+        fault_of(&Self::METHOD, outcome)
+    }
+}
+
+/// A method that answers with a stream of events, implemented for its request.
+pub trait StreamHandler: Call {
+    /// The kind of resource in field 1 of the request.
+    type Target: Target;
+
+    /// Checks the fields of the request and returns the feed to open. `stream` is the gateway's name for the stream.
+    fn admit(self, ctx: &Context, target: Self::Target, stream: String) -> Result<Opening, Fault>;
+}
+
+pub type Admission<R> = Result<Admitted<<R as Call>::Response>, Fault>;
+
+/// Turns the outcome of a write into its response. Also called for a refusal.
+pub type Reply<T> = Box<dyn FnOnce(&Context, Outcome) -> Result<T, Fault> + Send>;
+
+/// The work that a request leads to. `T` is its response.
+#[expect(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each write")]
+pub enum Admitted<T> {
+    /// An operation to propose.
+    Write(Operation, Reply<T>),
+    /// A read. In a session it starts after all earlier frames are answered, so it sees the session's own writes.
+    Read(BoxFuture<'static, Result<T, Fault>>),
+    /// A receive. In a session it runs beside later frames, because it may wait for a minute.
+    Receive(BoxFuture<'static, Result<T, Fault>>),
+    /// The work is done already.
+    Done(T),
+    /// An earlier attempt may have had an effect that must not be repeated. A session goes on.
+    OutcomeUnknown,
+}
+
+/// A feed to open for a stream.
+pub struct Opening {
+    pub subject: Subject,
+    pub after: Revision,
+    pub listener: Listener,
+    /// A participant whose lease does not run while the stream is open.
+    pub held: Option<Held>,
+}
+
+impl Opening {
+    pub fn of(subject: Subject, after_revision: u64) -> Opening {
+        Opening { subject, after: Revision(after_revision), listener: Listener::Anybody, held: None }
+    }
+}
+
+/// Admits a write: `operation` is proposed, and `reply` makes the response of its outcome.
+pub fn write<T>(
+    operation: impl Into<Operation>,
+    reply: impl FnOnce(&Context, Outcome) -> Result<T, Fault> + Send + 'static,
+) -> Result<Admitted<T>, Fault> {
+    Ok(Admitted::Write(operation.into(), Box::new(reply)))
+}
+
+/// Admits a read. `work` gets a copy of the context, because it may run later.
+pub fn read<T, F>(ctx: &Context, work: impl FnOnce(Context) -> F) -> Result<Admitted<T>, Fault>
+where
+    F: Future<Output = Result<T, Fault>> + Send + 'static,
+{
+    Ok(Admitted::Read(Box::pin(work(ctx.clone()))))
+}
+
+/// Returns the room and the resource that a request names.
+pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(RoomName, T), Fault> {
+    scope::check_before_lookup(claims, R::METHOD.scope)?;
+    T::parse(request.resource())
+}
+
+/// Applies the rules of the method's options to a request whose room was found.
+pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result<(), Fault> {
+    scope::check(&ctx.claims, method.scope, target.resource())
+}
+
+/// Authorizes and admits a unary call or a session frame.
+pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> Admission<R> {
+    authorize(ctx, &R::METHOD, &target)?;
+    request.admit(ctx, target).await
+}
+
+pub fn fault_of(method: &Method, outcome: Outcome) -> Fault {
+    match outcome {
+        Outcome::Refused(refusal) => refused(refusal),
+        other => faults::other_outcome(method.name, &other),
+    }
+}

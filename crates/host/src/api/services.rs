@@ -1,0 +1,60 @@
+//! Connects every method of the proto files to its handler, and adds the services to a host's server.
+
+use std::sync::Arc;
+
+use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
+use conclave_proto::received::session_service_server::SessionServiceServer;
+use conclave_proto::v1;
+use conclave_types::limits::{MAX_FRAME_BYTES, MAX_UNARY_BYTES};
+use tonic::codegen::BoxStream;
+use tonic::service::Routes;
+use tonic::{Request, Response, Status};
+
+use super::broken_off::BrokenOff;
+use super::calls::PublicApi;
+use super::shed::Shed;
+use crate::serving::Serving;
+
+/// Bytes that a message may have around a body at its limit.
+const ENVELOPE_BYTES: usize = 64 << 10;
+const MAX_REQUEST_BYTES: usize = MAX_UNARY_BYTES + ENVELOPE_BYTES;
+/// Unary calls of one service that run at once; more are answered as overloaded.
+const MAX_UNARY_CALLS: usize = 8_192;
+
+/// Adds all services that gateways call.
+pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
+    let api = PublicApi { serving };
+    let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
+    add_public(routes, &api).add_service(Shed::new(consumers, MAX_UNARY_CALLS)).add_service(BrokenOff(sessions))
+}
+
+macro_rules! services {
+    ($($module:ident::$service:ident as $server:ident {
+        unary { $($method:ident($request:ident) -> $response:ident;)* }
+        streams { $($stream:ident($stream_request:ident) -> $element:ident in $element_module:ident;)* }
+    })*) => {
+        $(#[tonic::async_trait]
+        impl v1::$module::$service for PublicApi {
+            $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
+                self.unary(request).await
+            })*
+
+            $(async fn $stream(
+                &self,
+                request: Request<v1::$stream_request>,
+            ) -> Result<Response<BoxStream<v1::$element>>, Status> {
+                self.stream(request).await
+            })*
+        })*
+
+        fn add_public(routes: Routes, api: &PublicApi) -> Routes {
+            routes$(.add_service(Shed::new(
+                v1::$module::$server::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
+                MAX_UNARY_CALLS,
+            )))*
+        }
+    };
+}
+
+conclave_proto::for_each_service!(services);

@@ -1,0 +1,56 @@
+//! The kinds of resources that field 1 of a request can name.
+
+use conclave_proto::resource::{DocumentResource, ParticipantPath, QueuePath, RoomPath};
+use conclave_types::{DocumentPath, ParticipantName, QueueName, RoomName};
+
+use crate::faults::Fault;
+use crate::scope::Resource;
+
+/// A resource inside a room, or the room itself.
+pub trait Target: Sized + Send + Sync {
+    /// Splits a resource name into its room and the resource.
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault>;
+
+    /// Returns the resource that a scope is checked for.
+    fn resource(&self) -> Resource<'_> {
+        Resource::Room
+    }
+}
+
+/// The room itself.
+pub struct Room;
+
+impl Target for Room {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        Ok((name.parse::<RoomPath>()?.room, Room))
+    }
+}
+
+impl Target for QueueName {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let QueuePath { room, queue } = name.parse()?;
+        Ok((room, queue))
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Queue(self)
+    }
+}
+
+impl Target for DocumentPath {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let DocumentResource { room, path } = name.parse()?;
+        Ok((room, path))
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Document(self)
+    }
+}
+
+impl Target for ParticipantName {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let ParticipantPath { room, participant } = name.parse()?;
+        Ok((room, participant))
+    }
+}
