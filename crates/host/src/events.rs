@@ -7,3 +7,4 @@ pub mod changes;
 pub mod ephemeral;
 pub mod feed;
 pub mod hub;
+pub mod update;

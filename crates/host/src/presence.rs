@@ -32,7 +32,6 @@ use crate::events::hub::{About, Audience, Channel, Holder, Hub, Listener, Partic
 use crate::faults::Fault;
 use crate::fields;
 use crate::page::Page;
-use crate::shard::leadership::Leading;
 use crate::shard::time::ShardTime;
 
 use lease::Lease;
@@ -290,6 +289,24 @@ impl Presence {
         named.next = named.presence.next();
         rooms.agenda.extend(named.next.map(|next| (next, room)));
     }
+
+    /// Takes out whose lease is over and publishes changes, until it is dropped.
+    pub async fn run(&self, hub: &Hub) {
+        loop {
+            let next = self.publish_due(hub);
+            let reached = async {
+                match next {
+                    Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = self.due.notified() => {}
+                // The shard's time may run slower than the timer: too early is looked at again.
+                () = reached => {}
+            }
+        }
+    }
 }
 
 /// Keeps a participant's lease from running.
@@ -301,26 +318,6 @@ pub struct Held {
 impl Drop for Held {
     fn drop(&mut self) {
         self.lease.release(self.time.stamp());
-    }
-}
-
-/// Takes out whose lease is over and publishes changes, until the leadership ends.
-pub async fn run(leading: Arc<Leading>) {
-    let presence = &leading.presence;
-    loop {
-        let next = presence.publish_due(&leading.hub);
-        let reached = async {
-            match next {
-                Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(presence.time.stamp()))).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = leading.ended.cancelled() => return,
-            () = presence.due.notified() => {}
-            // The shard's time may run slower than the timer: too early is looked at again.
-            () = reached => {}
-        }
     }
 }
 

@@ -20,15 +20,16 @@ use conclave_room::{RoomRecord, RoomState, TableError};
 use conclave_storage::{Engine, EngineView};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::{Clock, FeatureLevel, GroupId, ProjectId, Revision, RoomName, RoomUid, ShardId, Slot, Timestamp};
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, info, warn};
 
-use crate::documents::autosave::{self, Edited};
-use crate::documents::compactor::{self, Marks};
+use crate::documents::edited::Edited;
+use crate::documents::marks::Marks;
 use crate::faults::{self, Fault};
-use crate::queues::counts::{QueueFigures, Takers};
+use crate::queues::counts::QueueFigures;
 use crate::shard::intake::Intake;
 use crate::shard::leadership::{Leading, Surroundings};
 use crate::shard::level::AgreedLevel;
@@ -44,13 +45,15 @@ mod tests;
 /// Makes the clocks of a group's other voters; called at the start of each leadership.
 pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Sync>;
 
+/// Makes a task at the start of each leadership. The task must end with the leadership.
+pub type LeaderTask = Box<dyn Fn(Arc<Shard>, Arc<Leading>) -> BoxFuture<'static, ()> + Send + Sync>;
+
 pub struct Shard {
     id: ShardId,
     group: Group,
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
-    /// How long a document is edited before it becomes a version; none for never.
-    version_interval: Option<Duration>,
+    leader_tasks: Vec<LeaderTask>,
     level: AgreedLevel,
     signals: Arc<MachineSignals>,
     leadership_changed: watch::Sender<()>,
@@ -63,7 +66,7 @@ pub struct ShardSeed {
     signals: Arc<MachineSignals>,
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
-    version_interval: Option<Duration>,
+    leader_tasks: Vec<LeaderTask>,
     level: AgreedLevel,
     leadership_changed: watch::Sender<()>,
 }
@@ -72,7 +75,7 @@ impl ShardSeed {
     /// `leadership_changed` is told whenever the shard begins or ends to be led here.
     pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
         let (signals, level) = (Arc::default(), AgreedLevel::default());
-        ShardSeed { signals, engine, workers, version_interval: None, level, leadership_changed }
+        ShardSeed { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
     }
 
     /// Proposes by the rules that all hosts understand.
@@ -80,9 +83,9 @@ impl ShardSeed {
         ShardSeed { level, ..self }
     }
 
-    /// Documents become versions by themselves after they were edited for so long; without an interval never.
-    pub fn with_versions(self, version_interval: Option<Duration>) -> Self {
-        ShardSeed { version_interval, ..self }
+    /// Runs these tasks in each leadership of the shard.
+    pub fn with_leader_tasks(self, tasks: impl IntoIterator<Item = LeaderTask>) -> Self {
+        ShardSeed { leader_tasks: tasks.into_iter().collect(), ..self }
     }
 
     /// Counts in these, which all shards of a host share.
@@ -95,21 +98,20 @@ impl ShardSeed {
         Box::new(ShardMachine::new(group, self.engine.clone(), self.signals.clone()))
     }
 
-    /// The shard of an open group; follows its leadership and compacts its documents from now on.
+    /// The shard of an open group; follows its leadership from now on.
     pub fn start(self, id: ShardId, group: Group, clock: Arc<dyn Clock>, voters: VoterClocksOf) -> Arc<Shard> {
         let shard = Arc::new(Shard {
             id,
             group,
             engine: self.engine,
             workers: self.workers,
-            version_interval: self.version_interval,
+            leader_tasks: self.leader_tasks,
             level: self.level,
             signals: self.signals,
             leadership_changed: self.leadership_changed,
             tasks: TaskTracker::new(),
             cancel: CancellationToken::new(),
         });
-        shard.spawn_until_stopped(compactor::run(shard.clone(), clock.clone()));
         shard.tasks.spawn(follow_leadership(shard.clone(), clock, voters));
         shard
     }
@@ -164,7 +166,7 @@ impl Shard {
 
     /// What happened to the items of its queues while it was led here, and who takes them now.
     pub fn queue_figures(&self) -> QueueFigures {
-        let takers = self.signals.leading.read().as_deref().map(Takers::of);
+        let takers = self.signals.leading.read().as_deref().map(Leading::takers);
         // One record. A table that cannot be read is found by those who need it.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
@@ -340,8 +342,8 @@ async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: Vot
                 shard.end();
                 if !shard.gave_away_skewed(&*clock, &voters).await {
                     shard.begin(term, &clock, &voters);
-                    if let (Some(interval), Ok(leading)) = (shard.version_interval, shard.leading()) {
-                        shard.spawn(autosave::run(shard.clone(), leading, interval));
+                    if let Ok(leading) = shard.leading() {
+                        shard.leader_tasks.iter().for_each(|task| shard.spawn(task(shard.clone(), leading.clone())));
                     }
                 }
             }

@@ -66,7 +66,7 @@ impl PublicApi {
         let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
         let wake = Arc::new(Notify::new());
         let feed = feed::open(ctx.feed_place(listener), subject, after, wake.clone()).await?;
-        let responses = feed::stream(feed, wake, ctx.leading).map(move |element| {
+        let responses = feed::stream::pull(feed, wake, ctx.leading).map(move |element| {
             // Dropped with the stream.
             let _ = &held;
             element.map(Into::into)

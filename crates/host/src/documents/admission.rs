@@ -16,8 +16,8 @@ use conclave_types::limits::MAX_DOCUMENT_BYTES;
 use conclave_types::{Clocks, DocumentNumber, DocumentPath, ParticipantName, RoomUid, UpdateClocks, YjsClient};
 use parking_lot::Mutex;
 
-use super::Documents;
 use super::admitted::{Admitted, Stored, Verdict};
+use super::paths::Documents;
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 

@@ -24,7 +24,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::events::hub::{About, Audience, Channel, Hub, Published};
-use crate::shard::leadership::Leading;
 use crate::shard::time::ShardTime;
 
 use sources::{Source, Sources};
@@ -140,6 +139,23 @@ impl Awareness {
         showing.publish_gone(hub, now);
         showing.sources.next()
     }
+
+    /// Tells viewers what has gone, until it is dropped.
+    pub async fn run(&self, hub: &Hub) {
+        loop {
+            let next = self.publish_due(hub);
+            let reached = async {
+                match next {
+                    Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = self.due.notified() => {}
+                () = reached => {}
+            }
+        }
+    }
 }
 
 impl Showing {
@@ -151,25 +167,6 @@ impl Showing {
                 let event = published(now, source, &path, &participant, session, Bytes::new());
                 hub.publish(room, channel, [Arc::new(event)]);
             }
-        }
-    }
-}
-
-/// Tells viewers what has gone, until the leadership ends.
-pub async fn run(leading: Arc<Leading>) {
-    let awareness = &leading.awareness;
-    loop {
-        let next = awareness.publish_due(&leading.hub);
-        let reached = async {
-            match next {
-                Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(awareness.time.stamp()))).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = leading.ended.cancelled() => return,
-            () = awareness.due.notified() => {}
-            () = reached => {}
         }
     }
 }

@@ -18,24 +18,13 @@ use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, RoomUid, YjsClient};
 use tokio::sync::OwnedMutexGuard;
 
+use super::admission::Pushing;
 use super::join::{Whole, unreadable};
-use super::{Documents, Pushing, find, open};
+use super::lookup::{find, open};
+use super::paths::{ProgramClient, Writer};
 use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::Leading;
-
-/// Documents whose clients are remembered; when there are more, those that nobody changes now get another.
-const MAX_WRITERS: usize = 1_024;
-
-/// The client that edits the document of a path for programs. None after a change whose outcome is unknown.
-pub type Writer = Option<ProgramClient>;
-
-/// A Yjs client of the leader, and the document that it edits. Another document at the same path gets another client.
-#[derive(Debug, Clone, Copy)]
-pub struct ProgramClient {
-    document: DocumentNumber,
-    client: YjsClient,
-}
 
 /// A document and what is done with it.
 pub struct Changing {
@@ -118,19 +107,4 @@ pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<Yj
     let client = YjsClient(u32::from_le_bytes(bytes).into());
     *writer = Some(ProgramClient { document, client });
     Ok(client)
-}
-
-impl Documents {
-    /// Who edits a document for programs; the same for everybody who holds it.
-    pub(super) fn writer(&self, room: RoomUid, path: &DocumentPath) -> Arc<tokio::sync::Mutex<Writer>> {
-        let mut writers = self.writers.lock();
-        let key = (room, path.clone());
-        if let Some(writer) = writers.get(&key) {
-            return writer.clone();
-        }
-        if writers.len() >= MAX_WRITERS {
-            writers.retain(|_, writer| Arc::strong_count(writer) > 1);
-        }
-        writers.entry(key).or_default().clone()
-    }
 }

@@ -13,7 +13,6 @@
 //! be compacted is left as it is, which is only longer to send.
 
 mod compaction;
-mod marks;
 mod sweep;
 
 use std::collections::{BTreeMap, HashMap};
@@ -23,11 +22,10 @@ use std::time::Duration;
 use conclave_types::Clock;
 use tracing::{error, warn};
 
+use crate::documents::marks::{DocumentKey, Work};
 use crate::shard::Shard;
 
 use compaction::{Compacted, compact};
-use marks::Work;
-pub use marks::{DocumentKey, Marks};
 
 /// Between two compactions of a document, and two sweeps: what comes meanwhile is done together.
 const REST: Duration = Duration::from_secs(5);

@@ -9,8 +9,9 @@ use conclave_room::{DocumentView, read};
 use conclave_types::{DocumentPath, RoomName, RoomUid};
 
 use super::join::{Whole, unreadable};
+use super::lookup::find;
 use super::pages::{Page, Part, Source, outdated};
-use super::{find, versions};
+use super::versions;
 use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};

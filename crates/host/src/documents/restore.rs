@@ -23,8 +23,8 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, UPDATE_PART_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
 
 use super::change::client;
-use super::find;
 use super::join::{Whole, unreadable};
+use super::lookup::find;
 use super::versions::{optional, state};
 use crate::faults::{self, Fault};
 use crate::fields;

@@ -13,8 +13,8 @@ use conclave_types::limits::{MAX_UNARY_BYTES, MAX_VERSION_LABEL_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid};
 use prost::Message;
 
-use super::find;
 use super::join::{Whole, unreadable};
+use super::lookup::find;
 use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};

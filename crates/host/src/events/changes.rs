@@ -17,8 +17,8 @@ use conclave_proto::v1::event::Kind;
 use conclave_room::{Change, ChangeKind};
 use conclave_types::{DocumentPath, ParticipantName, Revision, RoomUid, Timestamp};
 
-use crate::events::feed::Update;
 use crate::events::hub::{About, Audience, Channel, Hub, Published};
+use crate::events::update::Update;
 
 /// What is to be published in each channel that is heard; none for one that is not.
 type Grouped = HashMap<(RoomUid, Channel), Option<Vec<Arc<Published>>>>;

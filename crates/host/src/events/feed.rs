@@ -18,40 +18,29 @@
 
 mod backlog;
 mod document;
+pub mod element;
 mod ephemeral;
 mod messages;
 mod participants;
+pub mod place;
 mod room;
-mod stream;
+pub mod stream;
 mod turns;
 
 use std::sync::Arc;
 
-use conclave_auth::Claims;
-use conclave_proto::events::EventBatch;
 use conclave_proto::v1;
-use conclave_room_wire::refusal::refused;
-use conclave_types::{Clocks, DocumentPath, QueueName, Revision, RoomName, RoomUid};
+use conclave_types::{Clocks, DocumentPath, Revision};
 use tokio::sync::Notify;
 
-use crate::events::hub::{Channel, Listener, Listening, Published};
-use crate::faults::{self, Fault};
+use crate::faults::Fault;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
-use crate::shard::Shard;
-use crate::shard::leadership::Leading;
 
-pub use backlog::Update;
+pub use element::{Element, ElementBody};
+pub use place::FeedPlace;
 pub use room::Topics;
-pub use stream::{MAX_STREAMS, stream};
 pub use turns::Turns;
-
-/// Most bytes of events in one element, unless a single event has more.
-pub const ELEMENT_BYTES: usize = 64 << 10;
-/// Most events read from storage for one element.
-const ELEMENT_EVENTS: usize = 256;
-/// An update of more bytes is sent in parts of so many.
-const PART_BYTES: usize = 256 << 10;
 
 /// What a feed brings.
 #[derive(Debug, Clone)]
@@ -71,32 +60,6 @@ pub enum Subject {
     },
     /// Deliveries of a queue, for one of its consumers.
     Deliveries(Consume),
-}
-
-/// Where a feed is, and whose it is.
-#[derive(Clone)]
-pub struct FeedPlace {
-    pub shard: Arc<Shard>,
-    pub leading: Arc<Leading>,
-    pub claims: Arc<Claims>,
-    pub room: RoomUid,
-    pub room_name: RoomName,
-    pub listener: Listener,
-}
-
-/// One element of a feed.
-#[derive(Debug)]
-pub struct Element {
-    /// The cursor after it: all events up to here were sent. 0 while that cannot be said.
-    pub revision: u64,
-    pub body: ElementBody,
-}
-
-#[derive(Debug)]
-pub enum ElementBody {
-    Events(EventBatch),
-    Gap(v1::Gap),
-    Live(v1::Live),
 }
 
 /// A feed that was opened.
@@ -220,91 +183,5 @@ impl Feed {
         if let Kind::Deliveries(feed) = &self.kind {
             feed.widen(events);
         }
-    }
-}
-
-impl FeedPlace {
-    /// The room is there, and its history reaches `after`. Said after a read barrier: a deposed leader may be behind.
-    async fn cursor_is_known(&self, after: Revision) -> Result<(), Fault> {
-        self.shard.read_barrier().await?;
-        let revision = self.revision()?;
-        if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
-    }
-
-    /// The room's revision; a fault once it is deleted.
-    fn revision(&self) -> Result<Revision, Fault> {
-        let revision = conclave_room::read::revision(&self.shard.tables(), self.shard.group_id(), self.room);
-        revision.map_err(crate::shard::broken)?.ok_or_else(|| faults::room_not_found(&self.room_name))
-    }
-
-    fn queue_is_there(&self, queue: &QueueName) -> Result<(), Fault> {
-        let found = conclave_room::read::queue(&self.shard.tables(), self.shard.group_id(), self.room, queue);
-        match found.map_err(crate::shard::broken)? {
-            Some(_) => Ok(()),
-            None => Err(refused(conclave_room::Refusal::QueueNotFound)),
-        }
-    }
-
-    fn join(&self, channel: Channel, wake: &Arc<Notify>) -> Listening {
-        self.leading.hub.join(self.room, channel, self.listener, wake.clone())
-    }
-
-    /// Whether what this session did is what the follower did itself.
-    fn is_own(&self, session: Option<conclave_types::SessionId>) -> bool {
-        session.is_some_and(|session| self.listener == Listener::Session(session))
-    }
-
-    fn room_not_found(&self) -> Fault {
-        faults::room_not_found(&self.room_name)
-    }
-}
-
-impl Element {
-    pub fn live(revision: Revision, state_vector: bytes::Bytes) -> Element {
-        let live = v1::Live { revision: revision.0, state_vector };
-        Element { revision: revision.0, body: ElementBody::Live(live) }
-    }
-
-    fn gap(cursor: Revision, from: Revision, to: Revision) -> Element {
-        let gap = v1::Gap { from_revision: from.0, to_revision: to.0, dropped_count: 0 };
-        Element { revision: cursor.0, body: ElementBody::Gap(gap) }
-    }
-
-    fn dropped(cursor: Revision, count: u64) -> Element {
-        let gap = v1::Gap { from_revision: cursor.0, to_revision: cursor.0, dropped_count: count };
-        Element { revision: cursor.0, body: ElementBody::Gap(gap) }
-    }
-
-    pub fn events(cursor: Revision, batch: EventBatch) -> Element {
-        Element { revision: cursor.0, body: ElementBody::Events(batch) }
-    }
-}
-
-/// How far a feed has come.
-#[derive(Debug, Clone, Copy)]
-struct Cursor {
-    sent: Revision,
-    /// Storage has brought everything up to here; the ring may hold it too.
-    stored: Revision,
-}
-
-impl Cursor {
-    /// Everything up to here was sent, from storage.
-    fn at(revision: Revision) -> Self {
-        Cursor { sent: revision, stored: revision }
-    }
-
-    /// All events up to here were sent.
-    fn sent(&self) -> Revision {
-        self.sent
-    }
-
-    /// Events that were taken from a ring, whole revisions, without those that storage has brought.
-    fn batch(&mut self, taken: &[Arc<Published>]) -> EventBatch {
-        let mut batch = EventBatch::default();
-        let fresh = |event: &&Arc<Published>| event.revision == Revision(0) || event.revision > self.stored;
-        taken.iter().filter(fresh).for_each(|event| batch.push(&event.event));
-        self.sent = taken.iter().map(|event| event.revision).fold(self.sent, Revision::max);
-        batch
     }
 }

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
+use crate::documents::{autosave, compactor};
 use crate::node::registry;
 use crate::serving::{Serving, Unopened};
 use crate::shard::level::AgreedLevel;
@@ -126,12 +127,13 @@ impl ShardKeeper {
 
     async fn open(&self, id: ShardId, replica: ReplicaId) -> Option<Arc<Shard>> {
         let seed = ShardSeed::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
-            .with_versions(self.version_interval)
+            .with_leader_tasks(self.version_interval.map(autosave::task))
             .with_level(AgreedLevel::of(self.serving.table.clone()))
             .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {
             Ok(group) => {
                 let shard = seed.start(id, group, self.clock.clone(), self.voter_clocks());
+                shard.spawn_until_stopped(compactor::run(shard.clone(), self.clock.clone()));
                 self.serving.shards.write().insert(id, shard.clone());
                 Some(shard)
             }

@@ -21,12 +21,11 @@ use prost_types::Duration as AskedDuration;
 
 use crate::faults::Fault;
 use crate::fields::{batch_size, milliseconds};
-use crate::queues::consume::{ClientStream, Consume};
+use crate::queues::consume::{ClientStream, Consume, MAX_WINDOW};
 use crate::queues::receive::Receive;
 
-/// Deliveries that a consumer may hold when it names no window, and the most it may name.
+/// Deliveries that a consumer may hold when it names no window.
 const DEFAULT_WINDOW: u32 = 64;
-pub const MAX_WINDOW: u32 = 1_000;
 /// How deep a body of JSON may be nested: many who read one call themselves for each level.
 const MAX_JSON_DEPTH: usize = 128;
 

@@ -30,9 +30,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::events::feed::{Element, FeedPlace};
+use crate::events::feed::element::Element;
+use crate::events::feed::place::FeedPlace;
 use crate::faults::{self, Fault};
-use crate::queues::admission::MAX_WINDOW;
 use crate::queues::consumers::{ConsumerId, Standing};
 use crate::queues::outlook::{Outlook, Taker};
 use crate::queues::receive::{freed, propose_lease, tell_what_is_left};
@@ -40,6 +40,8 @@ use crate::queues::stream_events;
 use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
+/// Most deliveries that a consumer may hold.
+pub const MAX_WINDOW: u32 = 1_000;
 /// Elements that wait to be sent.
 const ELEMENTS: usize = 2;
 /// Most items of one turn.

@@ -8,8 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use conclave_room::operation::{LeaseItems, NackDeliveries, SendItems};
 use conclave_room::{Backlog, DeliveryResult, Endings, Operation, Outcome};
 
-use crate::shard::leadership::Leading;
-
 /// Sums over the queues of a shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
@@ -138,13 +136,6 @@ pub struct Takers {
     pub full: u64,
     /// Streams of deliveries that are open.
     pub streams: u64,
-}
-
-impl Takers {
-    pub fn of(leading: &Leading) -> Self {
-        let (waiting, full) = leading.waiters.counts();
-        Takers { waiting, full, streams: leading.delivery_streams.load(Ordering::Relaxed) }
-    }
 }
 
 /// What the page shows of the queues of one shard.

@@ -4,7 +4,7 @@
 //! All of it is memory that dies with the leadership; a new leader begins with none, and gateways attach again.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_raft::{Group, LeaderTerm};
@@ -16,13 +16,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 
-use crate::documents::Documents;
-use crate::documents::awareness::{self, Awareness};
+use crate::documents::awareness::Awareness;
+use crate::documents::paths::Documents;
 use crate::events::changes;
-use crate::events::feed;
 use crate::events::hub::Hub;
-use crate::presence::{self, Presence};
+use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
+use crate::queues::counts::Takers;
 use crate::queues::waiters::Waiters;
 use crate::shard::intake::Intake;
 use crate::shard::level::AgreedLevel;
@@ -32,6 +32,10 @@ use crate::shard::time::ShardTime;
 
 /// Most due entries that one `Advance` handles, so that a burst of them does not hold up the shard.
 const ADVANCE_LIMIT: u32 = 512;
+
+/// Server streams of one shard that are open at once. Each costs a position in the hub and what its connection holds;
+/// the bound on calls under way does not count them, because their calls have been answered.
+pub const MAX_STREAMS: usize = 8_192;
 
 pub struct Leading {
     pub term: LeaderTerm,
@@ -46,7 +50,7 @@ pub struct Leading {
     pub presence: Presence,
     pub awareness: Awareness,
     pub documents: Documents,
-    /// Places for server streams, see [`feed::MAX_STREAMS`].
+    /// Places for server streams, see [`MAX_STREAMS`].
     pub plain_streams: Arc<Semaphore>,
     /// Cancelled once the leadership is over, by the shard or by the proposer whose entry the group refused.
     pub ended: CancellationToken,
@@ -80,14 +84,22 @@ impl Leading {
             presence: Presence::new(time.clone()),
             awareness: Awareness::new(time),
             documents: Documents::default(),
-            plain_streams: Arc::new(Semaphore::new(feed::MAX_STREAMS)),
+            plain_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             ended: CancellationToken::new(),
         });
         tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
         tasks.spawn(run_timer(leading.clone(), next_due));
-        tasks.spawn(presence::run(leading.clone()));
-        tasks.spawn(awareness::run(leading.clone()));
+        let own = leading.clone();
+        tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });
+        let own = leading.clone();
+        tasks.spawn(async move { own.ended.run_until_cancelled(own.awareness.run(&own.hub)).await });
         leading
+    }
+
+    /// Who is there to take items now.
+    pub fn takers(&self) -> Takers {
+        let (waiting, full) = self.waiters.counts();
+        Takers { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
     }
 
     /// Runs the effects of written entries, before anybody has their outcomes. On the thread that applies: followers are

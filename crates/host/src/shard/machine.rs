@@ -20,8 +20,8 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::error;
 
-use crate::documents::autosave::Edited;
-use crate::documents::compactor::Marks;
+use crate::documents::edited::Edited;
+use crate::documents::marks::Marks;
 use crate::queues::counts::{Deed, QueueCounts, Tally};
 use crate::shard::leadership::Leading;
 use crate::shard::tables::EngineTables;

@@ -22,6 +22,7 @@ use crate::api::target::Target;
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::queues::admission;
+use crate::queues::consume::MAX_WINDOW;
 use crate::queues::consume::{ClientStream, own_name};
 use crate::{documents, secrets};
 
@@ -116,7 +117,7 @@ impl Session {
                 let stream = ClientStream { name, is_resumed };
                 let v1::Subscribe { consumer, window, credit, lease, .. } = request;
                 let mut asked = admission::consume(queue, create, &consumer, window, lease, unnamed, stream)?;
-                asked.window = asked.window.saturating_add(credit).min(admission::MAX_WINDOW);
+                asked.window = asked.window.saturating_add(credit).min(MAX_WINDOW);
                 Subject::Deliveries(asked)
             }
         })

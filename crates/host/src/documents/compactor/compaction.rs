@@ -10,8 +10,8 @@ use conclave_storage::{EngineError, Family};
 use conclave_types::Revision;
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
 
-use super::DocumentKey;
-use crate::documents::Whole;
+use crate::documents::join::Whole;
+use crate::documents::marks::DocumentKey;
 use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;

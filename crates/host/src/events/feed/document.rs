@@ -20,11 +20,13 @@ use conclave_types::{Clocks, DocumentNumber, DocumentPath, Revision};
 use futures::FutureExt;
 use tokio::sync::{Notify, oneshot};
 
-use super::backlog::{Backlog, Next, Update};
+use super::backlog::{Backlog, Next};
+use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
+use super::place::FeedPlace;
 use super::turns::{Turn, Turns};
-use super::{Cursor, ELEMENT_BYTES, Element, FeedPlace};
 use crate::documents::{self, Joined, JoinedUpdate, Joining};
 use crate::events::hub::{Channel, Listening, Published, Taken};
+use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
 
@@ -207,7 +209,7 @@ impl DocumentFeed {
         let sent = if matches!(phase, Phase::Awareness { .. }) { revision } else { before };
         let element = next.map(|next| match next {
             Next::Events(batch) => Element::events(sent, batch),
-            Next::Gap(gap) => Element { revision: sent.0, body: super::ElementBody::Gap(gap) },
+            Next::Gap(gap) => Element { revision: sent.0, body: ElementBody::Gap(gap) },
         });
         (phase, element)
     }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use conclave_types::Revision;
 use tokio::sync::Notify;
 
-use super::{Cursor, ELEMENT_BYTES, Element, FeedPlace};
+use super::element::{Cursor, ELEMENT_BYTES, Element};
+use super::place::FeedPlace;
 use crate::events::hub::{Channel, Listening, Taken};
 use crate::faults::Fault;
 

@@ -9,7 +9,8 @@ use conclave_room::read::{self, StoredMessage};
 use conclave_types::Revision;
 use tokio::sync::Notify;
 
-use super::{Cursor, ELEMENT_BYTES, ELEMENT_EVENTS, Element, FeedPlace};
+use super::element::{Cursor, ELEMENT_BYTES, ELEMENT_EVENTS, Element};
+use super::place::FeedPlace;
 use crate::events::hub::{Channel, Listening, Taken};
 use crate::faults::Fault;
 use crate::shard::broken;

@@ -9,7 +9,8 @@ use conclave_types::Revision;
 use prost::Message;
 use tokio::sync::Notify;
 
-use super::{Cursor, ELEMENT_BYTES, Element, FeedPlace};
+use super::element::{Cursor, ELEMENT_BYTES, Element};
+use super::place::FeedPlace;
 use crate::events::hub::{Channel, Listening, Taken};
 use crate::faults::Fault;
 

@@ -13,8 +13,9 @@ use conclave_types::Revision;
 use tokio::sync::Notify;
 
 use super::backlog::{Backlog, Next};
+use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::participants::PresenceEvents;
-use super::{Cursor, ELEMENT_BYTES, Element, ElementBody, FeedPlace};
+use super::place::FeedPlace;
 use crate::events::hub::{About, Channel, Listening, Published, Taken};
 use crate::faults::Fault;
 

@@ -12,12 +12,8 @@ use super::{Element, ElementBody, Feed};
 use crate::faults::{Fault, OVERLOADED_RETRY};
 use crate::shard::leadership::Leading;
 
-/// Server streams of one shard that are open at once. Each costs a position in the hub and what its connection holds;
-/// the bound on calls under way does not count them, because their calls have been answered.
-pub const MAX_STREAMS: usize = 8_192;
-
 /// Pulls a feed as fast as its stream is read. The stream ends with the leadership or with the feed's fault.
-pub fn stream(
+pub fn pull(
     feed: Feed,
     wake: Arc<Notify>,
     leading: Arc<Leading>,

@@ -20,10 +20,12 @@ use conclave_storage::EngineView;
 use conclave_types::limits::MAX_DOCUMENT_CHANGES;
 use conclave_types::{DocumentNumber, GroupId, Revision};
 
-use super::Topics;
+use super::topics::Topics;
 use crate::events::changes;
 use crate::events::feed::backlog::Backlog;
-use crate::events::feed::{ELEMENT_BYTES, ELEMENT_EVENTS, FeedPlace, messages};
+use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
+use crate::events::feed::messages;
+use crate::events::feed::place::FeedPlace;
 use crate::faults::Fault;
 use crate::shard::broken;
 use crate::shard::tables::EngineTables;

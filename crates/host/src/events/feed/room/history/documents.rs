@@ -16,7 +16,8 @@ use conclave_room::read::{self, DocumentView, StoredDocumentChange, StoredUpdate
 use conclave_types::{DocumentNumber, DocumentPath, Revision, Timestamp};
 
 use super::{Turn, View};
-use crate::events::feed::backlog::{Backlog, Update};
+use crate::events::feed::backlog::Backlog;
+use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
 

@@ -1,0 +1,92 @@
+//! Documents that wait for an automatic version. Every replica notes them, because any may lead next.
+
+use std::collections::HashMap;
+
+use conclave_room::{Change, ChangeKind, Effect};
+use conclave_types::Timestamp;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::documents::marks::DocumentKey;
+
+/// Documents that are noted; with more, all are forgotten and begin with their next edit.
+const MAX_EDITED: usize = 16_384;
+
+/// Documents that were edited since their last version, and when first, on the applied clock.
+#[derive(Debug, Default)]
+pub struct Edited {
+    documents: Mutex<HashMap<DocumentKey, Timestamp>>,
+    wake: Notify,
+}
+
+impl Edited {
+    /// Takes in what entries did. On the thread that applies, for each update.
+    pub fn note(&self, effects: &[Effect]) {
+        let mut noted = None;
+        for effect in effects {
+            let Effect::Changed(change) = effect else { continue };
+            let Change { room, time, kind: ChangeKind::DocumentUpdated { document, .. }, .. } = change else {
+                continue;
+            };
+            let noted = noted.get_or_insert_with(|| self.documents.lock());
+            if noted.len() >= MAX_EDITED {
+                noted.clear();
+            }
+            if noted.is_empty() {
+                self.wake.notify_one();
+            }
+            noted.entry((*room, *document)).or_insert(*time);
+        }
+    }
+
+    /// Waits for the first edit after a time without any.
+    pub async fn noted(&self) {
+        self.wake.notified().await;
+    }
+
+    pub fn earliest(&self) -> Option<Timestamp> {
+        self.documents.lock().values().min().copied()
+    }
+
+    /// Takes those that were edited first at this time or before.
+    pub fn take_until(&self, time: Timestamp) -> Vec<DocumentKey> {
+        let mut noted = self.documents.lock();
+        let due: Vec<_> = noted.iter().filter(|(_, first)| **first <= time).map(|(key, _)| *key).collect();
+        noted.retain(|_, first| *first > time);
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_types::{DocumentNumber, RoomNumber, RoomUid, Slot};
+
+    use super::*;
+    use crate::events::changes::tests::document_updated;
+
+    const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
+
+    fn updated(document: u32, time: u64) -> Effect {
+        document_updated(ROOM, document, Timestamp(time), 0)
+    }
+
+    #[test]
+    fn an_interval_begins_with_the_first_edit_after_a_version() {
+        let edited = Edited::default();
+        assert_eq!(edited.earliest(), None);
+        edited.note(&[updated(1, 10), updated(2, 11), updated(1, 12), Effect::RoomDeleted { room: ROOM }]);
+        assert_eq!(edited.earliest(), Some(Timestamp(10)));
+        assert_eq!(edited.take_until(Timestamp(9)), []);
+        assert_eq!(edited.take_until(Timestamp(10)), [(ROOM, DocumentNumber(1))]);
+        edited.note(&[updated(1, 20)]);
+        assert_eq!(edited.earliest(), Some(Timestamp(11)));
+        assert_eq!(edited.take_until(Timestamp(20)).len(), 2);
+    }
+
+    #[test]
+    fn what_is_noted_is_bounded() {
+        let edited = Edited::default();
+        (0..MAX_EDITED as u32 + 3).for_each(|document| edited.note(&[updated(document, 1)]));
+        assert_eq!(edited.take_until(Timestamp(1)).len(), 3);
+    }
+}

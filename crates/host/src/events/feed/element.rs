@@ -1,0 +1,79 @@
+//! What a feed hands out, and how far it has come.
+
+use std::sync::Arc;
+
+use conclave_proto::events::EventBatch;
+use conclave_proto::v1;
+use conclave_types::Revision;
+
+use crate::events::hub::Published;
+
+/// Most bytes of events in one element, unless a single event has more.
+pub const ELEMENT_BYTES: usize = 64 << 10;
+/// Most events read from storage for one element.
+pub const ELEMENT_EVENTS: usize = 256;
+
+/// One element of a feed.
+#[derive(Debug)]
+pub struct Element {
+    /// The cursor after it: all events up to here were sent. 0 while that cannot be said.
+    pub revision: u64,
+    pub body: ElementBody,
+}
+
+#[derive(Debug)]
+pub enum ElementBody {
+    Events(EventBatch),
+    Gap(v1::Gap),
+    Live(v1::Live),
+}
+
+impl Element {
+    pub fn live(revision: Revision, state_vector: bytes::Bytes) -> Element {
+        let live = v1::Live { revision: revision.0, state_vector };
+        Element { revision: revision.0, body: ElementBody::Live(live) }
+    }
+
+    pub(super) fn gap(cursor: Revision, from: Revision, to: Revision) -> Element {
+        let gap = v1::Gap { from_revision: from.0, to_revision: to.0, dropped_count: 0 };
+        Element { revision: cursor.0, body: ElementBody::Gap(gap) }
+    }
+
+    pub(super) fn dropped(cursor: Revision, count: u64) -> Element {
+        let gap = v1::Gap { from_revision: cursor.0, to_revision: cursor.0, dropped_count: count };
+        Element { revision: cursor.0, body: ElementBody::Gap(gap) }
+    }
+
+    pub fn events(cursor: Revision, batch: EventBatch) -> Element {
+        Element { revision: cursor.0, body: ElementBody::Events(batch) }
+    }
+}
+
+/// How far a feed has come.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Cursor {
+    sent: Revision,
+    /// Storage has brought everything up to here; the ring may hold it too.
+    pub stored: Revision,
+}
+
+impl Cursor {
+    /// Everything up to here was sent, from storage.
+    pub(super) fn at(revision: Revision) -> Self {
+        Cursor { sent: revision, stored: revision }
+    }
+
+    /// All events up to here were sent.
+    pub(super) fn sent(&self) -> Revision {
+        self.sent
+    }
+
+    /// Events that were taken from a ring, whole revisions, without those that storage has brought.
+    pub(super) fn batch(&mut self, taken: &[Arc<Published>]) -> EventBatch {
+        let mut batch = EventBatch::default();
+        let fresh = |event: &&Arc<Published>| event.revision == Revision(0) || event.revision > self.stored;
+        taken.iter().filter(fresh).for_each(|event| batch.push(&event.event));
+        self.sent = taken.iter().map(|event| event.revision).fold(self.sent, Revision::max);
+        batch
+    }
+}

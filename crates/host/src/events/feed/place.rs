@@ -1,0 +1,60 @@
+//! The room that a feed reads, and the listener that it reads for.
+
+use std::sync::Arc;
+
+use conclave_auth::Claims;
+use conclave_room_wire::refusal::refused;
+use conclave_types::{QueueName, Revision, RoomName, RoomUid};
+use tokio::sync::Notify;
+
+use crate::events::hub::{Channel, Listener, Listening};
+use crate::faults::{self, Fault};
+use crate::shard::Shard;
+use crate::shard::leadership::Leading;
+
+/// Where a feed is, and whose it is.
+#[derive(Clone)]
+pub struct FeedPlace {
+    pub shard: Arc<Shard>,
+    pub leading: Arc<Leading>,
+    pub claims: Arc<Claims>,
+    pub room: RoomUid,
+    pub room_name: RoomName,
+    pub listener: Listener,
+}
+
+impl FeedPlace {
+    /// The room is there, and its history reaches `after`. Said after a read barrier: a deposed leader may be behind.
+    pub(super) async fn cursor_is_known(&self, after: Revision) -> Result<(), Fault> {
+        self.shard.read_barrier().await?;
+        let revision = self.revision()?;
+        if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
+    }
+
+    /// The room's revision; a fault once it is deleted.
+    pub(super) fn revision(&self) -> Result<Revision, Fault> {
+        let revision = conclave_room::read::revision(&self.shard.tables(), self.shard.group_id(), self.room);
+        revision.map_err(crate::shard::broken)?.ok_or_else(|| faults::room_not_found(&self.room_name))
+    }
+
+    pub(super) fn queue_is_there(&self, queue: &QueueName) -> Result<(), Fault> {
+        let found = conclave_room::read::queue(&self.shard.tables(), self.shard.group_id(), self.room, queue);
+        match found.map_err(crate::shard::broken)? {
+            Some(_) => Ok(()),
+            None => Err(refused(conclave_room::Refusal::QueueNotFound)),
+        }
+    }
+
+    pub(super) fn join(&self, channel: Channel, wake: &Arc<Notify>) -> Listening {
+        self.leading.hub.join(self.room, channel, self.listener, wake.clone())
+    }
+
+    /// Whether what this session did is what the follower did itself.
+    pub(super) fn is_own(&self, session: Option<conclave_types::SessionId>) -> bool {
+        session.is_some_and(|session| self.listener == Listener::Session(session))
+    }
+
+    pub(super) fn room_not_found(&self) -> Fault {
+        faults::room_not_found(&self.room_name)
+    }
+}
