@@ -184,9 +184,14 @@ impl Cluster {
 
     /// Starts one more gateway, on loopback. Dropping it kills it.
     pub fn another_gateway(&self) -> Result<Gateway> {
+        self.another_gateway_of(&self.binary)
+    }
+
+    /// Starts one more gateway, of another build than the product.
+    pub fn another_gateway_of(&self, binary: &Path) -> Result<Gateway> {
         let address = free_address()?;
         let hosts = self.host_addresses.join(",");
-        let binary = self.binary.display().to_string();
+        let binary = binary.display().to_string();
         let command = [&binary, "gateway", "--listen", &address, "--cluster-token", CLUSTER_TOKEN, "--hosts", &hosts];
         let launch = Launch { command: command.map(str::to_owned).to_vec(), environment: Vec::new() };
         let log = self.folder.path().join(format!("gateway-{address}.log"));

@@ -86,8 +86,8 @@ impl Client {
         request
     }
 
-    /// Makes a unary call.
-    async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
+    /// Makes any unary call; the methods by name do the same.
+    pub async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
         if let Some(request_id) = request.request_id_mut() {
             self.identify(request_id);
         }

@@ -58,7 +58,8 @@ enum State<E> {
 }
 
 impl<R: StreamRequest> EventStream<R> {
-    pub(crate) async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
+    /// Opens any stream; the methods of [`Client`] do the same.
+    pub async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
             // Without a reason the connection has failed.

@@ -19,5 +19,5 @@ mod update;
 pub use client::Client;
 pub use error::ClientError;
 pub use event_stream::{EventStream, Resumable, StreamRequest};
-pub use session::{Reply, Session, SessionOptions, Subscription};
+pub use session::{FromResponse, Reply, Session, SessionOptions, Subscription};
 pub use update::{Update, UpdateKind};

@@ -111,7 +111,7 @@ macro_rules! frame_methods {
         ///   attaches it again after every loss and renews its lease; see [`Session::detached`].
         impl Session {
             $(pub fn $method(&self, request: $request) -> Reply<$response> {
-                self.ask(request)
+                self.call(request)
             })*
         }
 
@@ -196,7 +196,8 @@ impl Session {
         }
     }
 
-    fn ask<R: Framed>(&self, request: R) -> Reply<R::Response> {
+    /// Sends any frame; the methods by name do the same.
+    pub fn call<R: Framed>(&self, request: R) -> Reply<R::Response> {
         let class = if R::METHOD.kind == Kind::Write { FrameClass::Durable } else { FrameClass::Transient };
         let body = request.into_body();
         let attaches = matches!(body, Request::AttachParticipant(_));

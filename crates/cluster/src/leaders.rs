@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use conclave_proto::internal::v1 as wire;
-use conclave_types::{ReplicaId, ShardId};
+use conclave_types::{FeatureLevel, ReplicaId, ShardId};
 
 use crate::table::{TableError, check_address};
 
@@ -21,26 +21,40 @@ pub struct LeaderHint {
     pub address: String,
 }
 
-/// The newest hint of every shard.
+/// The newest hint of every shard, and the feature level that each host has reported with its hints.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeaderHints(BTreeMap<ShardId, LeaderHint>);
+pub struct LeaderHints {
+    shards: BTreeMap<ShardId, LeaderHint>,
+    /// By address.
+    levels: BTreeMap<String, FeatureLevel>,
+}
 
 impl LeaderHints {
     pub fn get(&self, shard: ShardId) -> Option<&LeaderHint> {
-        self.0.get(&shard)
+        self.shards.get(&shard)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &LeaderHint> {
-        self.0.values()
+        self.shards.values()
+    }
+
+    /// Returns the highest feature level that a host understands; the first level for a host that has not reported.
+    pub fn understood_by(&self, address: &str) -> FeatureLevel {
+        self.levels.get(address).copied().unwrap_or(FeatureLevel::FIRST)
+    }
+
+    /// Records the level that a host reports. True if that changed anything.
+    pub fn record_level(&mut self, address: &str, level: FeatureLevel) -> bool {
+        self.levels.insert(address.to_owned(), level) != Some(level)
     }
 
     /// Takes the hints in that are not older than what is known. True if that changed anything.
     pub fn merge(&mut self, hints: impl IntoIterator<Item = LeaderHint>) -> bool {
         let mut changed = false;
         for hint in hints {
-            let known = self.0.get(&hint.shard);
+            let known = self.shards.get(&hint.shard);
             if known.is_none_or(|known| known.term <= hint.term && *known != hint) {
-                self.0.insert(hint.shard, hint);
+                self.shards.insert(hint.shard, hint);
                 changed = true;
             }
         }

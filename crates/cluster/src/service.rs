@@ -145,7 +145,7 @@ impl MetaService for MetaEndpoint {
         let lists = stream::unfold(leaders, |mut leaders| async move {
             leaders.changed().await.ok()?;
             let list = leaders.borrow_and_update().iter().map(LeaderHint::to_wire).collect();
-            Some((Ok(WatchLeadersResponse { leaders: list }), leaders))
+            Some((Ok(WatchLeadersResponse { leaders: list, feature_level: FeatureLevel::LATEST.0 }), leaders))
         });
         Ok(Response::new(self.until_cancelled(lists)))
     }

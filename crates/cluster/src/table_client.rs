@@ -18,6 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::TableWatch;
 use crate::client::{MetaClient, MetaClientError, Pause};
+use crate::feature_level::understood;
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::table::{ClusterTable, NodeState};
 use crate::token::ClusterToken;
@@ -234,7 +235,11 @@ impl Follower {
                 let hints: Result<Vec<LeaderHint>, _> =
                     response.leaders.into_iter().map(LeaderHint::from_wire).collect();
                 let hints = hints.map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-                self.leaders.send_if_modified(|known| Arc::make_mut(known).merge(hints));
+                let level = understood(response.feature_level);
+                self.leaders.send_if_modified(|known| {
+                    let known = Arc::make_mut(known);
+                    known.record_level(address, level) | known.merge(hints)
+                });
                 heard = Heard::Something;
             }
             Ok(())

@@ -14,6 +14,7 @@ use tower::retry::budget::TpsBudget;
 
 use crate::GatewayOptions;
 use crate::jitter::Jitter;
+use crate::levels::Levels;
 use crate::pool::Pool;
 use crate::retained::RetainedBudget;
 use crate::routing::Router;
@@ -28,6 +29,7 @@ pub struct Core {
     pub options: GatewayOptions,
     pub clock: Arc<dyn Clock>,
     pub router: Router,
+    pub levels: Arc<Levels>,
     pub pool: Pool,
     pub retries: TpsBudget,
     pub retained: Arc<RetainedBudget>,
@@ -51,6 +53,7 @@ impl Core {
     pub fn new(options: GatewayOptions, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Core {
             router: Router::new(clock.clone()),
+            levels: Arc::default(),
             pool: Pool::new(options.network.clone()),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
             retained: RetainedBudget::new(options.retained_bytes),

@@ -125,6 +125,9 @@ async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
     let Some(caller) = parts.extensions.remove::<Caller>() else {
         return wire::refused(&ApiError::token_missing().into()).into();
     };
+    if let Err(error) = core.levels.check(method) {
+        return wire::refused(&error.into()).into();
+    }
     let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
     let body = inflate(&parts.headers, body, messages);
     wire::join_tracestate(&mut parts.headers);

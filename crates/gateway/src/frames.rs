@@ -103,6 +103,15 @@ impl Run {
         if message.len() <= COPY_UP_TO_BYTES { Bytes::copy_from_slice(&self.0[message]) } else { self.0.slice(message) }
     }
 
+    /// Returns the messages whose payload `keep` accepts. Copies them only if one is left out.
+    pub fn filter(self, mut keep: impl FnMut(&[u8]) -> bool) -> Run {
+        let kept: Vec<_> = self.messages().filter(|message| keep(self.payload(message.clone()))).collect();
+        if kept.iter().map(Range::len).sum::<usize>() == self.0.len() {
+            return self;
+        }
+        Run(kept.into_iter().map(|message| &self.0[message]).collect::<Vec<_>>().concat().into())
+    }
+
     /// The first message as a run of its own, and the others.
     pub fn split_first(mut self) -> (Run, Run) {
         let end = self.messages().next().map_or(0, |message| message.end);

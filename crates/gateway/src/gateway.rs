@@ -116,11 +116,12 @@ async fn become_ready(core: &Core, health: &HealthReporter) {
 /// it knows when nobody tells more.
 async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver<Arc<LeaderHints>>) {
     loop {
+        let hints = leaders.borrow_and_update().clone();
         if let Some(table) = &*table.borrow_and_update() {
+            core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
         // All hints again, since a new map may have made a host known that was hinted at before.
-        let hints = leaders.borrow_and_update().clone();
         for hint in hints.iter() {
             if let Some(host) = core.router.host_named(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });

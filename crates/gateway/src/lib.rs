@@ -17,6 +17,7 @@ mod frames;
 mod gateway;
 mod inflate;
 mod jitter;
+mod levels;
 mod list_rooms;
 mod options;
 mod pool;

@@ -43,6 +43,7 @@ use tonic::{Code, Status};
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed};
+use crate::levels::Levels;
 use crate::unary;
 use crate::wire::{self, Onward, Part, Read};
 
@@ -133,6 +134,7 @@ struct Session {
     repeated: bool,
     ledger: Ledger,
     standing: Standing,
+    levels: Arc<Levels>,
     instruments: Arc<GatewayInstruments>,
 }
 
@@ -245,6 +247,7 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
         repeated: false,
         ledger: Ledger::new(hello.sent_sequence, core.retained.clone()),
         standing: Standing::new(core.retained.clone()),
+        levels: core.levels.clone(),
         instruments: core.instruments.clone(),
     };
     Ok((session, rest))

@@ -67,6 +67,11 @@ impl Method {
     pub fn by_path(path: &str) -> Option<&'static Method> {
         METHODS.iter().find(|method| method.path == path)
     }
+
+    /// Finds a method by the field number of a frame's body.
+    pub fn by_frame_field(field: u32) -> Option<&'static Method> {
+        METHODS.iter().find(|method| method.frame_field == Some(field))
+    }
 }
 
 include!(concat!(env!("OUT_DIR"), "/methods.rs"));

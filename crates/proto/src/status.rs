@@ -62,6 +62,7 @@ pub fn code_of(reason: ErrorReason) -> Code {
         | ErrorReason::NeedSync
         | ErrorReason::QueueClosed
         | ErrorReason::QueueNotEmpty
+        | ErrorReason::NotYetAvailable
         | ErrorReason::PatchTestFailed => Code::FailedPrecondition,
         ErrorReason::QueueLimit
         | ErrorReason::QueueFull

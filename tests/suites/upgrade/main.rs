@@ -2,12 +2,16 @@
 //!
 //! `cargo xtask released` builds the released version once; without it there is nothing to upgrade from.
 
+mod every_method;
+mod mixed;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use conclave_client::{Client, ClientError};
 use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
+use conclave_tests::cluster::Place;
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::on_site;
 use conclave_tests::node::say_skipped;
@@ -43,20 +47,30 @@ fn a_thread_that_the_release_could_not_read_opens_and_is_repaired() {
     on_released("a_thread_that_the_release_could_not_read_opens_and_is_repaired", read_deep_thread);
 }
 
+#[test]
+fn one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones() {
+    on_mixture("one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones", 1, mixed::serve);
+}
+
+#[test]
+fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
+    on_mixture("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
+}
+
 /// Runs a test on hosts of the released version.
 fn on_released(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
+    on_mixture(name, HOSTS, async |site, _, _| test(site).await);
+}
+
+/// Runs a test on a cluster whose first `old` hosts have the released version. The test also gets that binary and `old`.
+fn on_mixture(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
     let Some(released) = std::env::var_os(RELEASED).map(PathBuf::from) else {
         return say_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
     };
     let layout = Layout::plain(HOSTS, SHARDS);
-    on_site(name, layout, || site_of(layout, &released), test);
-}
-
-fn site_of(layout: Layout, released: &Path) -> Result<Site> {
-    Site::start_on(layout, |_, mut place| {
-        place.binary = Some(released.to_owned());
-        Ok(place)
-    })
+    let site =
+        || Site::start_on(layout, |host, place| Ok(Place { binary: (host < old).then(|| released.clone()), ..place }));
+    on_site(name, layout, site, async |site| test(site, &released, old).await);
 }
 
 async fn upgrade(site: &mut Site) -> Result<()> {

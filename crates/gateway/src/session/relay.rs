@@ -11,15 +11,16 @@ use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
 use conclave_proto::envelope::{Body, ClientEnvelope, ServerEnvelope, body};
+use conclave_proto::methods::Method;
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{GoAway, Welcome};
+use conclave_proto::v1::{GoAway, ServerFrame, Welcome, server_frame};
 use conclave_types::ShardId;
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
 use crate::course::Failed;
-use crate::frames::{PREFIX_BYTES, Run};
+use crate::frames::{PREFIX_BYTES, Run, framed};
 use crate::retry::{Failure, Refusal};
 use crate::routing::Router;
 use crate::session::attach::{Attached, Lost};
@@ -29,6 +30,9 @@ use crate::wire::{self, Part, Read};
 
 /// Resent frames are written in parts of about this many bytes.
 const RESEND_PART_BYTES: usize = 32 << 10;
+
+/// Parts that may wait for the client before it is not read any more. Only the gateway's own refusals can be so many.
+const MAX_UNSENT_PARTS: usize = 4_096;
 
 /// Why relaying stopped.
 pub enum Stopped {
@@ -85,7 +89,10 @@ impl<'a> Relay<'a> {
             }
             let host_sender = self.host.to_host.clone();
             let write_host = !self.to_host.is_empty() || (!self.client.open && host_sender.is_some());
-            let read_client = self.client.open && self.to_host.is_empty() && self.session.ledger.has_room();
+            let read_client = self.client.open
+                && self.to_host.is_empty()
+                && self.to_client.len() < MAX_UNSENT_PARTS
+                && self.session.ledger.has_room();
             tokio::select! {
                 biased;
                 permit = client_sender.reserve(), if !self.to_client.is_empty() => match permit {
@@ -146,6 +153,7 @@ impl<'a> Relay<'a> {
     /// Looks through what the client sent, keeps what wants a reply, and queues it all for the host.
     fn take_from_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_in.add(run.messages().count() as u64);
+        let run = if self.session.levels.is_upgrading() { self.refuse_unavailable(run) } else { run };
         for message in run.messages() {
             let envelope = ClientEnvelope::peek(run.payload(message.clone()))
                 .map_err(|error| Stopped::End(End::Status(ApiError::from(error).into())))?;
@@ -163,6 +171,23 @@ impl<'a> Relay<'a> {
             self.to_host.push_back(run.into_bytes());
         }
         Ok(())
+    }
+
+    /// Answers frames of methods that the cluster does not serve yet, and returns the other frames.
+    fn refuse_unavailable(&mut self, run: Run) -> Run {
+        run.filter(|frame| {
+            let Ok(ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) = ClientEnvelope::peek(frame)
+            else {
+                return true;
+            };
+            let Some(Err(error)) = Method::by_frame_field(body.field).map(|method| self.session.levels.check(method))
+            else {
+                return true;
+            };
+            let body = Some(server_frame::Body::Status(error.into()));
+            self.to_client.push_back(framed(&ServerFrame { reply_to, body, ..Default::default() }));
+            false
+        })
     }
 
     /// Looks through what the host sent and queues it for the client, without what the client has had or must not see.

@@ -4,7 +4,7 @@ use conclave_auth::Claims;
 use conclave_proto::methods::{Call, Method};
 use conclave_room::{Operation, Outcome};
 use conclave_room_wire::refusal::refused;
-use conclave_types::{Revision, RoomName};
+use conclave_types::{FeatureLevel, Revision, RoomName};
 use futures::future::BoxFuture;
 
 use super::context::Context;
@@ -97,8 +97,12 @@ pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(Room
     T::parse(request.resource())
 }
 
-/// Applies the rules of the method's options to a request whose room was found.
+/// Checks the feature level and the scope that the method's options name.
 pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result<(), Fault> {
+    // Gateways check this too, but an older gateway passes on frames that it does not know.
+    if method.feature_level > FeatureLevel::FIRST && method.feature_level > ctx.shard.feature_level() {
+        return Err(Fault::not_yet_available(method, &[]));
+    }
     scope::check(&ctx.claims, method.scope, target.resource())
 }
 

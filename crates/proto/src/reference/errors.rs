@@ -99,34 +99,8 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::VersionLimit
         | ErrorReason::ParticipantLimit => "yes, once there is room",
         ErrorReason::ParticipantNameHeld => "yes, once the name is free",
-        ErrorReason::Unspecified
-        | ErrorReason::Malformed
-        | ErrorReason::FieldInvalid
-        | ErrorReason::NameInvalid
-        | ErrorReason::TooLarge
-        | ErrorReason::ScopeMissing
-        | ErrorReason::RoomNotFound
-        | ErrorReason::RoomExists
-        | ErrorReason::EtagMismatch
-        | ErrorReason::QueueNotFound
-        | ErrorReason::DeliveryUnknown
-        | ErrorReason::QueueExists
-        | ErrorReason::HelloExpected
-        | ErrorReason::SequenceInvalid
-        | ErrorReason::OtherRoom
-        | ErrorReason::ResumeTokenInvalid
-        | ErrorReason::Superseded
-        | ErrorReason::SessionExpired
-        | ErrorReason::CursorAhead
-        | ErrorReason::Unimplemented
-        | ErrorReason::DocumentNotFound
-        | ErrorReason::DocumentExists
-        | ErrorReason::DocumentTooLarge
-        | ErrorReason::NeedSync
-        | ErrorReason::UpdateInvalid
-        | ErrorReason::PatchTestFailed
-        | ErrorReason::VersionNotFound
-        | ErrorReason::ParticipantNotFound => "no",
+        ErrorReason::NotYetAvailable => "yes, after the upgrade",
+        _ => "no",
     }
 }
 

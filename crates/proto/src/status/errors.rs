@@ -7,6 +7,7 @@ use conclave_types::limits::{MAX_PARTICIPANTS, MAX_SUBSCRIPTIONS};
 use tonic::Code;
 
 use super::ApiError;
+use crate::methods::Method;
 use crate::resource::ResourceError;
 use crate::v1::ErrorReason;
 use crate::wire::Malformed;
@@ -183,6 +184,17 @@ impl ApiError {
 
     pub fn unimplemented(what: &str) -> Self {
         ApiError::new(ErrorReason::Unimplemented, format!("{what} is not served by this version"))
+    }
+
+    /// `old_hosts` are the addresses of hosts that are not known to understand the method; it may be empty.
+    pub fn not_yet_available(method: &Method, old_hosts: &[&str]) -> Self {
+        let (name, level, old_hosts) = (method.name, method.feature_level, old_hosts.join(","));
+        let mut message = format!("{name} is available once all hosts understand feature level {level}");
+        if !old_hosts.is_empty() {
+            message += &format!("; upgrade or start {old_hosts}");
+        }
+        let error = ApiError::new(ErrorReason::NotYetAvailable, message);
+        error.with("method", name).with("feature_level", level).with("old_hosts", old_hosts)
     }
 
     /// A bug in `what`. It is logged here, with the trace id of a traced call; the client learns only where to look.

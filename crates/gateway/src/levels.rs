@@ -1,0 +1,70 @@
+//! Refuses methods that need a higher feature level than the cluster has.
+//!
+//! New hosts refuse them too. An old host cannot: it answers an unknown call without a reason, and ends a session at an
+//! unknown frame.
+
+use conclave_cluster::{ClusterTable, LeaderHints, NodeState};
+use conclave_proto::methods::Method;
+use conclave_proto::status::ApiError;
+use conclave_types::FeatureLevel;
+use parking_lot::RwLock;
+
+/// The cluster's level and its hosts, while that level is below the latest.
+#[derive(Debug, Default)]
+pub struct Levels(RwLock<Option<Upgrading>>);
+
+#[derive(Debug)]
+struct Upgrading {
+    cluster: FeatureLevel,
+    /// The address of each host, and the level that it understands.
+    hosts: Vec<(String, FeatureLevel)>,
+}
+
+impl Levels {
+    pub fn update(&self, table: &ClusterTable, hints: &LeaderHints) {
+        *self.0.write() = (table.feature_level < FeatureLevel::LATEST).then(|| {
+            let nodes = table.nodes.values().filter(|node| node.state != NodeState::Gone);
+            let hosts = nodes.map(|node| (node.address.clone(), hints.understood_by(&node.address))).collect();
+            Upgrading { cluster: table.feature_level, hosts }
+        });
+    }
+
+    /// True if [`Self::check`] may refuse a method.
+    pub fn is_upgrading(&self) -> bool {
+        self.0.read().is_some()
+    }
+
+    pub fn check(&self, method: &Method) -> Result<(), ApiError> {
+        match &*self.0.read() {
+            Some(Upgrading { cluster, hosts }) if method.feature_level > *cluster => {
+                let old = hosts.iter().filter(|(_, level)| *level < method.feature_level);
+                let mut old: Vec<&str> = old.map(|(address, _)| address.as_str()).collect();
+                old.sort_unstable();
+                Err(ApiError::not_yet_available(method, &old))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_proto::methods::Call;
+    use conclave_proto::v1::{ErrorReason, GetQueueRequest};
+
+    use super::*;
+
+    #[test]
+    fn method_above_the_level_of_the_cluster_is_refused_with_its_name_and_the_old_hosts() {
+        let (old, new) = (FeatureLevel::FIRST, FeatureLevel(2));
+        let hosts = [("c:1", old), ("b:1", new), ("a:1", old)].map(|(address, level)| (address.to_owned(), level));
+        let levels = Levels(RwLock::new(Some(Upgrading { cluster: old, hosts: hosts.into() })));
+        assert_eq!(levels.check(&GetQueueRequest::METHOD), Ok(()));
+
+        let later = Method { feature_level: new, ..GetQueueRequest::METHOD };
+        let error = levels.check(&later).expect_err("a refusal");
+        assert_eq!(error.reason, ErrorReason::NotYetAvailable);
+        assert_eq!([&error.metadata["method"], &error.metadata["old_hosts"]], ["GetQueue", "a:1,c:1"]);
+        assert_eq!(Levels::default().check(&later), Ok(()));
+    }
+}

@@ -1,0 +1,125 @@
+//! A cluster of old and new hosts: each host leads a room, which is used through an old and a new gateway.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use conclave_client::{Client, ClientError, Session};
+use conclave_proto::methods::Call;
+use conclave_proto::v1::{self, ErrorReason};
+use conclave_tests::cluster::Cluster;
+use conclave_tests::site::Site;
+use conclave_types::FeatureLevel;
+use conclave_workload::patience::eventually;
+
+use crate::{HOSTS, WHOLE_WITHIN, every_method, level};
+
+/// The first `old` hosts run the `released` binary.
+pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
+    site.become_whole(WHOLE_WITHIN).await?;
+    let cluster = site.cluster();
+    let token = cluster.token("writer").await?;
+    let old_gateway = cluster.another_gateway_of(released)?;
+    let new_client = connect(&cluster.address(), &token).await?;
+    let old_client = connect(&old_gateway.address, &token).await?;
+    let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();
+    old_hosts.sort_unstable();
+    let old_hosts = old_hosts.join(",");
+
+    for leader in 0..HOSTS {
+        for (gateway, client) in [("new", &new_client), ("old", &old_client)] {
+            let room = room_led_by(cluster, leader, gateway).await?;
+            let served = every_method::call_all(client, &room).await;
+            served.with_context(|| format!("host {leader} leads, {old} hosts are old, the gateway is {gateway}"))?;
+        }
+        let room = room_led_by(cluster, leader, "refusing").await?;
+        new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
+        let refusals =
+            [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
+        refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
+        // An old gateway passes the frames on. A new host refuses them, but does not know the old hosts.
+        if leader >= old {
+            send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
+        }
+    }
+    // Every follower has applied all entries, and none has stopped.
+    site.become_whole(WHOLE_WITHIN).await?;
+    ensure!(level(site).await? == FeatureLevel::FIRST, "the level has risen beside old hosts");
+    let panics = site.cluster().panics();
+    ensure!(panics.is_empty(), "{panics:?}");
+    Ok(())
+}
+
+/// Returns a client once its gateway serves.
+async fn connect(address: &str, token: &str) -> Result<Client> {
+    eventually("a gateway", async || {
+        let client = Client::connect(address, token).await?;
+        client.list_rooms(v1::ListRoomsRequest::default()).await?;
+        Ok(client)
+    })
+    .await
+}
+
+/// Returns the name of a room that does not exist yet, in a shard that this host leads.
+async fn room_led_by(cluster: &Cluster, host: usize, prefix: &str) -> Result<String> {
+    for number in 0..200 {
+        let room = format!("{prefix}-{host}-{number}");
+        if cluster.leader_of(&room).await? == host {
+            return Ok(format!("rooms/{room}"));
+        }
+    }
+    anyhow::bail!("host {host} leads no shard")
+}
+
+/// The name of a new method, and its error.
+type Refusal = (&'static str, Option<ClientError>);
+
+fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
+    let error = error.with_context(|| format!("{method} is served beside old hosts"))?;
+    ensure!(error.reason == Some(ErrorReason::NotYetAvailable), "{method}: {error}");
+    ensure!(error.metadata["method"] == method && error.metadata["old_hosts"] == old_hosts, "{method}: {error:?}");
+    Ok(())
+}
+
+/// Returns a request of a new method that names only its resource; none for an old method.
+fn request_if_new<R: Call>(room: &str) -> Option<R> {
+    // The level is checked after the name is parsed, so its form must fit the service.
+    let resource = match R::METHOD.path {
+        path if path.contains("QueueService") => format!("{room}/queues/jobs"),
+        path if path.contains("DocumentService") => format!("{room}/documents/notes"),
+        _ => room.to_owned(),
+    };
+    let mut bytes = Vec::new();
+    prost::encoding::string::encode(1, &resource, &mut bytes);
+    (R::METHOD.feature_level > FeatureLevel::FIRST).then(|| R::decode(&bytes[..]).expect("field 1 is a string"))
+}
+
+macro_rules! calls {
+    ($($method:ident($request:ident) -> $response:ident;)*) => {
+        async fn call_new_methods(client: &Client, room: &str) -> Vec<Refusal> {
+            let mut refusals = Vec::new();
+            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+                refusals.push((v1::$request::METHOD.name, client.call(request).await.err()));
+            })*
+            refusals
+        }
+    };
+}
+
+conclave_proto::for_each_unary!(calls);
+
+macro_rules! frames {
+    ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
+        async fn send_new_frames(client: &Client, room: &str) -> Result<Vec<Refusal>> {
+            let (session, mut refusals) = (Session::open(client, room).await?, Vec::new());
+            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+                refusals.push((v1::$request::METHOD.name, session.call(request).await.err()));
+            })*
+            let request = v1::GetRoomRequest { name: room.to_owned(), ..Default::default() };
+            session.get_room(request).await.context("the session after its refused frames")?;
+            ensure!(session.resumes() == 0, "a refused frame has ended the session's stream");
+            Ok(refusals)
+        }
+    };
+}
+
+conclave_proto::for_each_frame!(frames);
