@@ -1,5 +1,7 @@
 //! Compiles every `.proto` file of the repository with protox, so that nobody needs to install a protoc.
 
+#[path = "build/codes.rs"]
+mod codes;
 #[path = "build/methods.rs"]
 mod methods;
 #[path = "build/rules.rs"]
@@ -23,13 +25,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     let public = compile(&root, &protos_under(&root.join("conclave/v1"))?)?;
     let services = rules::services(&public.descriptor_pool())?;
     fs::write(out.join("methods.rs"), methods::generate(&services))?;
+    fs::write(out.join("codes.rs"), codes::generate(&public.descriptor_pool())?)?;
     let public = public.file_descriptor_set();
     fs::write(out.join("public_with_comments.binpb"), public.encode_to_vec())?;
     fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
 
-    let boxed = methods::BOXED_REPLIES
-        .into_iter()
-        .fold(configure(), |config, body| config.boxed(format!(".conclave.v1.ServerFrame.body.{body}")));
+    let boxed = services.iter().flat_map(|service| &service.methods).filter(|method| method.has_large_response);
+    let boxed = boxed
+        .filter_map(|method| method.frame.as_ref())
+        .fold(configure(), |config, body| config.boxed(format!(".conclave.v1.ServerFrame.body.{}", body.name())));
     boxed
         // Test servers implement only the methods that they need. Hosts implement all, by `for_each_service!`.
         .generate_default_stubs(true)

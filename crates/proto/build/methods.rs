@@ -4,11 +4,6 @@ use protox::prost_reflect::FieldDescriptor;
 
 use crate::rules::{Method, Service};
 
-/// Replies that lie in a box in their frame. Otherwise the reply to a send would be as large as the largest of them, and
-/// it is moved a dozen times.
-pub const BOXED_REPLIES: [&str; 7] =
-    ["update_room", "create_queue", "update_queue", "get_room", "get_queue", "get_queue_stats", "attach_participant"];
-
 pub fn generate(services: &[Service]) -> String {
     let all = || services.iter().flat_map(|service| &service.methods);
     let frames = || all().filter(|method| method.frame.is_some());
@@ -84,8 +79,8 @@ fn call(service: &Service, method: &Method) -> String {
 
 fn framed(method: &Method) -> String {
     let (request, variant) = (&method.request, variant(method));
-    let is_boxed = method.frame.as_ref().is_some_and(|field| BOXED_REPLIES.contains(&field.name()));
-    let (into, out_of) = if is_boxed { ("Box::new(response)", "*response") } else { ("response", "response") };
+    let (into, out_of) =
+        if method.has_large_response { ("Box::new(response)", "*response") } else { ("response", "response") };
     format!(
         "impl Framed for v1::{request} {{
             fn into_body(self) -> client_frame::Body {{ client_frame::Body::{variant}(self) }}
@@ -134,7 +129,7 @@ fn lines<T>(items: impl IntoIterator<Item = T>, line: impl Fn(T) -> String) -> S
     items.into_iter().map(|item| line(item) + "\n").collect()
 }
 
-fn camel_case(words: &str) -> String {
+pub fn camel_case(words: &str) -> String {
     words.split('_').map(|word| word[..1].to_uppercase() + &word[1..].to_lowercase()).collect()
 }
 

@@ -30,6 +30,9 @@ pub struct Method {
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
     pub has_revision: bool,
+    /// True if the response embeds a message of this package. A frame holds such a response in a box; otherwise the reply
+    /// to a send, which is moved a dozen times, would be as large as the largest of them.
+    pub has_large_response: bool,
 }
 
 /// Returns the public services, or a message that names a method and the rule that it breaks.
@@ -70,6 +73,10 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         at_most_once: with_role("FIELD_ROLE_AT_MOST_ONCE"),
         frame: field_of_type(pool, "ClientFrame", &request),
         has_revision: response.get_field_by_name("revision").is_some(),
+        has_large_response: response.fields().any(|field| {
+            let is_single = !field.is_list() && !field.is_map();
+            is_single && field.kind().as_message().is_some_and(|message| message.package_name() == PACKAGE)
+        }),
     };
     check(&method, descriptor)?;
     check_frame(&method, field_of_type(pool, "ServerFrame", &response))?;

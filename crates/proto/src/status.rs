@@ -31,56 +31,7 @@ pub struct ApiError {
     pub retry_after: Option<Duration>,
 }
 
-/// The code of each reason. A limit of a whole frame or request is the exception: [`ApiError::request_too_large`].
-pub fn code_of(reason: ErrorReason) -> Code {
-    match reason {
-        ErrorReason::Unspecified => Code::Unknown,
-        ErrorReason::Malformed
-        | ErrorReason::FieldInvalid
-        | ErrorReason::NameInvalid
-        | ErrorReason::TooLarge
-        | ErrorReason::DeliveryUnknown
-        | ErrorReason::SequenceInvalid
-        | ErrorReason::OtherRoom
-        | ErrorReason::UpdateInvalid => Code::InvalidArgument,
-        ErrorReason::TokenMissing | ErrorReason::TokenInvalid | ErrorReason::TokenExpired => Code::Unauthenticated,
-        ErrorReason::ScopeMissing | ErrorReason::ResumeTokenInvalid => Code::PermissionDenied,
-        ErrorReason::RoomNotFound
-        | ErrorReason::QueueNotFound
-        | ErrorReason::DocumentNotFound
-        | ErrorReason::VersionNotFound
-        | ErrorReason::ParticipantNotFound => Code::NotFound,
-        ErrorReason::RoomExists
-        | ErrorReason::QueueExists
-        | ErrorReason::DocumentExists
-        | ErrorReason::ParticipantNameHeld => Code::AlreadyExists,
-        ErrorReason::EtagMismatch | ErrorReason::Superseded | ErrorReason::NotApplied | ErrorReason::StaleEpoch => {
-            Code::Aborted
-        }
-        ErrorReason::HelloExpected
-        | ErrorReason::SessionExpired
-        | ErrorReason::NeedSync
-        | ErrorReason::QueueClosed
-        | ErrorReason::QueueNotEmpty
-        | ErrorReason::NotYetAvailable
-        | ErrorReason::PatchTestFailed => Code::FailedPrecondition,
-        ErrorReason::QueueLimit
-        | ErrorReason::QueueFull
-        | ErrorReason::WindowExceeded
-        | ErrorReason::SubscriptionLimit
-        | ErrorReason::Overloaded
-        | ErrorReason::DocumentLimit
-        | ErrorReason::DocumentTooLarge
-        | ErrorReason::VersionLimit
-        | ErrorReason::ParticipantLimit => Code::ResourceExhausted,
-        ErrorReason::CursorAhead => Code::OutOfRange,
-        ErrorReason::NotLeader | ErrorReason::NoLeader | ErrorReason::OutcomeUnknown | ErrorReason::Draining => {
-            Code::Unavailable
-        }
-        ErrorReason::Unimplemented => Code::Unimplemented,
-        ErrorReason::Internal => Code::Internal,
-    }
-}
+include!(concat!(env!("OUT_DIR"), "/codes.rs"));
 
 impl ApiError {
     pub fn new(reason: ErrorReason, message: impl Into<String>) -> Self {

@@ -19,20 +19,13 @@ use crate::room::{RoomHeader, RoomState};
 use crate::state::{ShardHeader, load};
 use crate::{TableError, TableReads};
 
-pub use documents::{
-    DocumentView, StoredDocumentChange, StoredUpdate, document, document_base, document_by_number, document_changes,
-    document_changes_trimmed_to, document_clock, document_clocks, document_updates, documents_changed,
-    followed_former_document, is_copy_of_former_document, list_documents, local_header,
-};
-pub use items::{ItemPlace, ItemView, ItemsPage, attempt_in_flight, held, items};
-pub use messages::{MessageLogView, StoredMessage, message_log, messages};
-pub use queues::{
-    ConsumerView, QueueStats, QueueView, consumers, held_by, list_queues, may_receive_suspect, queue, queue_stats,
-    queues_changed,
-};
-pub use requests::push_outcome;
-pub use rooms::{RoomRecord, find_room, list_rooms, revision, room};
-pub use versions::{DocumentContent, VersionView, document_at, document_versions};
+pub use documents::*;
+pub use items::*;
+pub use messages::*;
+pub use queues::*;
+pub use requests::*;
+pub use rooms::*;
+pub use versions::*;
 
 /// The applied clock of the shard; 0 before its first entry.
 pub fn clock(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Timestamp, TableError> {

@@ -10,7 +10,7 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// Version 0.1.0.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
-    /// The highest that this version understands.
+    /// The highest that this version understands. No released version has it yet, so new features may join it.
     pub const LATEST: FeatureLevel = FeatureLevel(2);
 }
 
