@@ -41,9 +41,14 @@ pub async fn list_rooms(
     let mut listed = Page::new(fields::page_size(page_size)?);
     let RoomsPage { shard: number, mut after } = page;
     let more = 'listing: loop {
-        let step =
-            conclave_room::read::list_rooms(&shard.tables(), shard.group_id(), project, after.clone(), LIST_STEP)
-                .map_err(broken)?;
+        let step = conclave_room::read::list_rooms(
+            &shard.snapshot_tables(),
+            shard.group_id(),
+            project,
+            after.clone(),
+            LIST_STEP,
+        )
+        .map_err(broken)?;
         for record in &step {
             if !listed.add(room(record)) {
                 break 'listing true;

@@ -35,7 +35,7 @@ use crate::shard::leadership::{Leading, Surroundings};
 use crate::shard::level::AgreedLevel;
 use crate::shard::machine::{MachineSignals, ShardMachine};
 use crate::shard::proposer::Unproposed;
-use crate::shard::tables::EngineTables;
+use crate::shard::tables::{EngineTables, SnapshotTables};
 use crate::shard::time::{ShardTime, VoterClocks, skewed_ms};
 use crate::workers::Workers;
 
@@ -130,6 +130,12 @@ impl Shard {
         self.id.group()
     }
 
+    /// Returns the tables as they are now, for a read with several lookups.
+    pub fn snapshot_tables(&self) -> SnapshotTables {
+        SnapshotTables(self.snapshot())
+    }
+
+    /// Returns the live tables.
     pub fn tables(&self) -> EngineTables<'_, dyn Engine> {
         EngineTables(&*self.engine)
     }

@@ -40,5 +40,5 @@ pub async fn open(
 
 /// The document at a path, as this replica has it.
 pub fn find(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<Option<DocumentView>, Fault> {
-    read::document(&shard.tables(), shard.group_id(), room, path).map_err(broken)
+    read::document(&shard.snapshot_tables(), shard.group_id(), room, path).map_err(broken)
 }

@@ -328,8 +328,9 @@ impl Consumer {
         let participant = &self.at.claims.participant;
         let mut after = 0;
         loop {
-            let (tables, group) = (shard.tables(), shard.group_id());
-            let held = read::held(&tables, group, self.at.room, queue, participant, consumer, after, HELD_PAGE);
+            let (group, room) = (shard.group_id(), self.at.room);
+            let held =
+                read::held(&shard.snapshot_tables(), group, room, queue, participant, consumer, after, HELD_PAGE);
             let held = held.map_err(broken)?;
             let Some(last) = held.last() else { return Ok(true) };
             after = last.delivery.item;

@@ -48,7 +48,8 @@ pub async fn list_queues(
         ),
     };
     let size = fields::page_size(request.page_size)?;
-    let mut views = read::list_queues(&shard.tables(), shard.group_id(), room, after, size + 1).map_err(broken)?;
+    let mut views =
+        read::list_queues(&shard.snapshot_tables(), shard.group_id(), room, after, size + 1).map_err(broken)?;
     let more = views.len() > size;
     views.truncate(size);
     let next_page_token = match views.last() {
@@ -69,7 +70,7 @@ pub async fn get_queue_stats(
     request: v1::GetQueueStatsRequest,
 ) -> Result<v1::GetQueueStatsResponse, Fault> {
     shard.ready_to_read(request.consistency).await?;
-    let (tables, group, now) = (shard.tables(), shard.group_id(), leading.time.stamp());
+    let (tables, group, now) = (shard.snapshot_tables(), shard.group_id(), leading.time.stamp());
     let view = queue_now(shard, room, room_name, name)?;
     let stats = read::queue_stats(&tables, group, room, name, now).map_err(broken)?;
     let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
@@ -110,7 +111,7 @@ pub async fn list_items(
         }
     };
     shard.ready_to_read(request.consistency).await?;
-    let (tables, group) = (shard.tables(), shard.group_id());
+    let (tables, group) = (shard.snapshot_tables(), shard.group_id());
     let page = read::items(&tables, group, room, name, place, after.as_deref(), (size, PAGE_BYTES));
     let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
     let is_full = views.len() >= size || views.iter().map(ItemView::page_bytes).sum::<usize>() >= PAGE_BYTES;
@@ -144,7 +145,7 @@ pub fn queue_now(
     room_name: &RoomName,
     name: &QueueName,
 ) -> Result<Option<v1::Queue>, Fault> {
-    let view = read::queue(&shard.tables(), shard.group_id(), room, name).map_err(broken)?;
+    let view = read::queue(&shard.snapshot_tables(), shard.group_id(), room, name).map_err(broken)?;
     Ok(view.map(|view| queue(room_name, &view)))
 }
 

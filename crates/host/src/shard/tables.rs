@@ -1,5 +1,7 @@
 //! Reads the room tables from the engine.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use conclave_room::{Pairs, TableError, TableReads};
 use conclave_storage::{EngineError, EngineView, Family, KeyRange};
@@ -13,9 +15,27 @@ impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
-        let range = KeyRange { from: from.to_vec(), to: to.to_vec() };
-        Box::new(self.0.scan(Family::State, range).map(|pair| pair.map_err(table_error)))
+        scan(self.0, from, to)
     }
+}
+
+/// The room tables at one moment. A read with several lookups needs this: in the live store, an entry can be applied
+/// between two of them.
+pub struct SnapshotTables(pub Arc<dyn EngineView>);
+
+impl TableReads for SnapshotTables {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        EngineTables(&*self.0).get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
+        scan(&*self.0, from, to)
+    }
+}
+
+fn scan<'a>(view: &'a (impl EngineView + ?Sized), from: &[u8], to: &[u8]) -> Pairs<'a> {
+    let range = KeyRange { from: from.to_vec(), to: to.to_vec() };
+    Box::new(view.scan(Family::State, range).map(|pair| pair.map_err(table_error)))
 }
 
 fn table_error(error: EngineError) -> TableError {

@@ -26,6 +26,26 @@ fn body(item: &v1::QueueItem) -> &str {
     std::str::from_utf8(&item.content.as_ref().expect("an item has content").body).expect("text")
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn items_are_listed_without_error_while_they_are_acknowledged() {
+    let (_cluster, ada) = with_queue(plain()).await;
+    let work = async {
+        for _ in 0..100 {
+            // With a priority, an item has a record of its own, which a list reads after it has found the item's number.
+            ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }; 100])).await.unwrap();
+            let held = ada.receive(by("worker", up_to(JOBS, 100))).await.unwrap();
+            ada.ack_all(&held).await;
+        }
+    };
+    let list = async || loop {
+        pages(&ada, ItemState::Leased, 100).await;
+    };
+    tokio::select! {
+        () = work => {}
+        _ = futures::future::join_all((0..4).map(|_| list())) => {}
+    }
+}
+
 #[tokio::test]
 async fn items_are_listed_where_they_stand_page_by_page() {
     let (cluster, ada) = with_queue(plain()).await;
