@@ -44,6 +44,7 @@ async fn bad_input_gets_its_status_and_harms_nobody() -> Result<()> {
 
 async fn run() -> Result<()> {
     let mut cluster = Cluster::start_with(3, 4, &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE)]).await?;
+    cluster.reach_latest_level().await?;
     let place = Place::prepare(&cluster).await?;
     let bystander = Bystander::start(&cluster).await?;
     let companions = Companions::start(&cluster).await?;

@@ -52,6 +52,14 @@ pub enum QueueCommand {
     },
     /// Look at items without receiving them
     Peek(PeekArgs),
+    /// Show one item in any state without receiving it
+    GetItem {
+        #[command(flatten)]
+        target: QueueArgs,
+        /// Number of the item as `send` or `peek` printed it
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        item: u64,
+    },
     /// Show how many items a queue holds
     Size(QueueArgs),
     /// List the room's queues

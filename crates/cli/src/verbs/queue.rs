@@ -31,6 +31,7 @@ pub async fn run(client: &Client, output: Output, command: QueueCommand) -> Resu
         QueueCommand::Extend { deliveries, lease } => settle::extend(client, output, &deliveries, lease).await,
         QueueCommand::Cancel { target, items } => settle::cancel(client, output, &target, items).await,
         QueueCommand::Peek(peek) => look::peek(client, output, &peek).await,
+        QueueCommand::GetItem { target, item } => look::get_item(client, output, &target, item).await,
         QueueCommand::Size(target) => look::size(client, output, &target).await,
         QueueCommand::List { room } => look::list(client, output, &room).await,
         QueueCommand::Stats(stats) => look::stats(client, output, &stats).await,

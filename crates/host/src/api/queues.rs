@@ -217,6 +217,17 @@ impl Handler for v1::ListItemsRequest {
     }
 }
 
+impl Handler for v1::GetItemRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        if self.item == 0 {
+            return Err(Fault::field_invalid("item", "must be at least 1"));
+        }
+        read(ctx, |ctx| async move { reads::get_item(&ctx.shard, ctx.room, &queue, self).await })
+    }
+}
+
 impl Handler for v1::GetQueueStatsRequest {
     type Target = QueueName;
 

@@ -122,6 +122,28 @@ pub async fn list_items(
     Ok(v1::ListItemsResponse { items, next_page_token, revision })
 }
 
+pub async fn get_item(
+    shard: &Shard,
+    room: RoomUid,
+    name: &QueueName,
+    request: v1::GetItemRequest,
+) -> Result<v1::GetItemResponse, Fault> {
+    shard.ready_to_read(request.consistency).await?;
+    // Without a snapshot, the lookups could miss an item that changes its state between two of them.
+    let tables = shard.snapshot_tables();
+    let number = request.item;
+    let Some(view) = read::item(&tables, shard.group_id(), room, name, number).map_err(broken)? else {
+        if read::queue(&tables, shard.group_id(), room, name).map_err(broken)?.is_none() {
+            return Err(refused(Refusal::QueueNotFound));
+        }
+        let message = format!("queue {name} holds no item {number}");
+        return Err(Fault::new(v1::ErrorReason::ItemNotFound, message).with("item", number));
+    };
+    let item = items::queue_item(view).map_err(|reason| faults::unreadable(&reason))?;
+    let revision = shard.room_revision(room)?.0;
+    Ok(v1::GetItemResponse { item: Some(item), revision })
+}
+
 /// A position in a queue as two hexadecimal digits a byte.
 fn token(position: &[u8]) -> String {
     position.iter().map(|byte| format!("{byte:02x}")).collect()

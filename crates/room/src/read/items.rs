@@ -10,15 +10,17 @@ use conclave_types::{GroupId, ParticipantName, QueueName, Revision, RoomUid, Tim
 
 use super::named;
 use super::queues::find;
-use crate::codec::Record;
+use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
 use crate::queue::consumer::ConsumerRecord;
+use crate::queue::item::DelayedUntil;
 use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
 use crate::queue::packed::{first_pack_of, leased_packs, packs_from};
 use crate::queue::{InFlight, Item, Past, QueueHeader};
+use crate::room::RoomHeader;
 use crate::state::load;
-use crate::{DeadLetter, DeliveredItem, TableError, TableReads};
+use crate::{DeadLetter, DeliveredItem, RoomState, TableError, TableReads};
 
 /// Which items are asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,6 +119,59 @@ pub fn items(
         views.push(view);
     }
     Ok(Some((views, position)))
+}
+
+/// Returns one item in any state, or `None` if the queue or the item does not exist.
+/// The cost does not depend on the length of the queue. `reads` must be a snapshot.
+pub fn item(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    name: &QueueName,
+    number: u64,
+) -> Result<Option<ItemView>, TableError> {
+    let keys = Keys::new(group);
+    let Some((queue, _)) = find(reads, &keys, room, name)? else { return Ok(None) };
+    let Some(item) = load::<Item>(reads, &keys.item(room, queue, number))? else {
+        return packed_item(reads, &keys, (room, queue), number);
+    };
+    let due: Option<DelayedUntil> = load(reads, &keys.delayed_until(room, queue, number))?;
+    let candidates = [
+        Some((ItemPlace::Ready, keys.ready(room, queue, item.priority, number))),
+        Some((ItemPlace::InFlight, keys.in_flight(room, queue, number))),
+        due.map(|DelayedUntil(due)| (ItemPlace::Delayed, keys.delayed(room, queue, due, number))),
+        item.group.as_ref().map(|group| (ItemPlace::Grouped, keys.grouped(room, queue, group, number))),
+    ];
+    for (place, key) in candidates.into_iter().flatten() {
+        if let Some(value) = reads.get(&key)? {
+            return view(number, place, item, &key, value).map(Some);
+        }
+    }
+    // An item has no state only while its room is being deleted.
+    match load::<RoomHeader>(reads, &keys.room_header(room))? {
+        Some(header) if header.state == RoomState::Active => Err(damaged(Item::NAME, "it has no state")),
+        _ => Ok(None),
+    }
+}
+
+/// Returns an item that is ready or leased in a pack. Scans only the packs that can contain its number, at most 128.
+fn packed_item(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    (room, queue): (RoomUid, QueueNumber),
+    number: u64,
+) -> Result<Option<ItemView>, TableError> {
+    let start = keys.pack(room, queue, first_pack_of(number));
+    let end = keys.pack(room, queue, number.saturating_add(1));
+    let last = reads.scan(&start, &end).try_fold(None, |_, pair| pair.map(Some))?;
+    let Some((key, value)) = last else { return Ok(None) };
+    let first = Keys::parse_item(&key)?;
+    let pack = Pack::decode(value)?;
+    let Some(index) = pack.place(first, number) else { return Ok(None) };
+    let place = if pack.fresh.has(index) { ItemPlace::Ready } else { ItemPlace::InFlight };
+    let next = standing_in(reads, keys, (room, queue), place, first, &pack, number)?.into_iter().next();
+    let Some(Standing { key, value, packed, .. }) = next.filter(|next| next.number == number) else { return Ok(None) };
+    packed.map(|item| view(number, place, item, &key, value)).transpose()
 }
 
 fn all_of(keys: &Keys, (room, queue): (RoomUid, QueueNumber), place: ItemPlace) -> std::ops::Range<Vec<u8>> {

@@ -6,8 +6,9 @@ use conclave_proto::v1::client_frame::Body;
 use conclave_proto::v1::queue_settings::State;
 use conclave_proto::v1::{
     CancelItemsRequest, ConsumeItemsRequest, CreateQueueRequest, DeleteQueueRequest, DeliveryId, ErrorReason as Reason,
-    ExtendLeasesRequest, GetQueueStatsRequest, ItemState, ListItemsRequest, MoveItemsRequest, NackDeliveriesRequest,
-    NewItem, PurgeItemsRequest, QueueSettings, ReceiveItemsRequest, SendItemsRequest, UpdateQueueRequest,
+    ExtendLeasesRequest, GetItemRequest, GetQueueStatsRequest, ItemState, ListItemsRequest, MoveItemsRequest,
+    NackDeliveriesRequest, NewItem, PurgeItemsRequest, QueueSettings, ReceiveItemsRequest, SendItemsRequest,
+    UpdateQueueRequest,
 };
 use conclave_types::limits::MAX_BATCH_ITEMS;
 use prost::Message;
@@ -47,6 +48,7 @@ fn unary(body: Body) -> (&'static str, Bytes) {
         Body::MoveItems(request) => of("QueueService/MoveItems", request),
         Body::PurgeItems(request) => of("QueueService/PurgeItems", request),
         Body::ListItems(request) => of("QueueService/ListItems", request),
+        Body::GetItem(request) => of("QueueService/GetItem", request),
         Body::GetQueueStats(request) => of("QueueService/GetQueueStats", request),
         other => panic!("not of queues: {other:?}"),
     }
@@ -87,6 +89,7 @@ pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
         ("extend without the scope", "queues.receive", Body::ExtendLeases(extend(QUEUE, &[(1, 1)]))),
         ("purge without the scope", "queues.receive", purge(QUEUE, 1)),
         ("look at items without the scope", "queues.receive", Body::ListItems(look(QUEUE))),
+        ("get an item without the scope", "queues.receive", get_item(QUEUE, 1)),
         ("move without the scope", "queues.receive", carry(QUEUE, "")),
         ("rates without the scope", "queues.list", stats(QUEUE)),
     ];
@@ -120,6 +123,7 @@ fn missing() -> Vec<Mistake> {
         ("move dead letters of an unknown queue", carry(NOTHING, "")),
         ("purge an unknown queue", purge(NOTHING, 1)),
         ("look at items of an unknown queue", Body::ListItems(look(NOTHING))),
+        ("get an item of an unknown queue", get_item(NOTHING, 1)),
         ("rates of an unknown queue", stats(NOTHING)),
     ];
     let crooked = [
@@ -133,6 +137,7 @@ fn missing() -> Vec<Mistake> {
         ("move to a queue with a bad name", carry(QUEUE, CROOKED)),
         ("purge a queue with a bad name", purge(CROOKED, 1)),
         ("look at a queue with a bad name", Body::ListItems(look(CROOKED))),
+        ("get an item of a queue with a bad name", get_item(CROOKED, 1)),
         ("rates of a queue with a bad name", stats(CROOKED)),
     ];
     let rows = rows.into_iter().map(|(name, body)| (name, body, no_queue()));
@@ -330,6 +335,8 @@ fn whole_queues() -> Vec<Mistake> {
         ("a move to a name without its room", carry(QUEUE, "jobs"), bad_name("resource")),
         ("129 items to move", moved(129), too_large("max_items", batch, batch + 1)),
         ("1,001 items to discard", purge(QUEUE, 1_001), invalid("max_items")),
+        ("get item 0", get_item(QUEUE, 0), invalid("item")),
+        ("get an unknown item", get_item(QUEUE, 99), refused(Code::NotFound, Reason::ItemNotFound).with("item", 99)),
         ("items of an unknown state", of_state(99), invalid("state")),
         ("items of a negative state", of_state(-1), invalid("state")),
         ("a page of 1,001 items", listed(ListItemsRequest { page_size: 1_001, ..look(QUEUE) }), invalid("page_size")),
@@ -435,6 +442,10 @@ fn purge(queue: &str, max_items: u32) -> Body {
 
 fn look(queue: &str) -> ListItemsRequest {
     ListItemsRequest { parent: queue.into(), ..Default::default() }
+}
+
+fn get_item(queue: &str, item: u64) -> Body {
+    Body::GetItem(GetItemRequest { parent: queue.into(), item, ..Default::default() })
 }
 
 fn stats(queue: &str) -> Body {

@@ -56,6 +56,30 @@ pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
     }
 }
 
+/// Formats one item. Unlike a list of items, the table shows the state and the whole body.
+pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
+    match output {
+        Output::Json => print::document(&item_fields(item)),
+        Output::Table => {
+            let content = item.content.clone().unwrap_or_default();
+            let (columns, row): (Vec<_>, Vec<_>) = [
+                ("item", json!(item.item)),
+                ("state", json!(state(item.state()))),
+                ("attempts", json!(item.attempts)),
+                ("send_time", time(item.send_time.as_ref())),
+                ("sender", json!(item.sender)),
+                ("priority", json!(content.priority)),
+                ("group", given(&content.group)),
+                ("standing", given(&standing(item))),
+                ("body", json!(body::line(&content.body))),
+            ]
+            .into_iter()
+            .unzip();
+            Ok(print::table(&columns, &[row]))
+        }
+    }
+}
+
 /// What stands above the lines of a tail.
 pub fn tail_head() -> String {
     tail_columns("DELIVERY", "SEND TIME", "SENDER", "BODY")

@@ -35,6 +35,12 @@ pub async fn peek(client: &Client, output: Output, peek: &PeekArgs) -> Result<()
     }
 }
 
+pub async fn get_item(client: &Client, output: Output, target: &QueueArgs, item: u64) -> Result<()> {
+    let request = v1::GetItemRequest { parent: name(target), item, ..Default::default() };
+    let item = client.get_item(request).await?.item.context("the answer has no item")?;
+    print::text(&items::item(output, &item)?)
+}
+
 pub async fn size(client: &Client, output: Output, target: &QueueArgs) -> Result<()> {
     print::text(&describe::sizes(output, &[read(client, target).await?])?)
 }

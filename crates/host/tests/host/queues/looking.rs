@@ -1,9 +1,11 @@
 //! Looking at a queue without taking anything.
 
 use conclave_proto::v1::{self, ErrorReason, ItemState};
+use conclave_types::FeatureLevel;
 
 use super::*;
 use crate::calls::{ids, refusal};
+use crate::cluster::eventually;
 
 /// All items of a state, a page of so many at a time.
 async fn pages(caller: &Caller, state: ItemState, page_size: u32) -> Vec<Vec<v1::QueueItem>> {
@@ -103,6 +105,30 @@ async fn an_item_is_shown_with_all_that_it_asked_for() {
     };
     let sent_ms = ms(shown.send_time);
     assert_eq!((ms(shown.ready_time) - sent_ms, ms(shown.expire_time) - sent_ms), (60_000, 60_000 + 120_000));
+}
+
+#[tokio::test]
+async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowledged() {
+    let (cluster, ada) = with_queue(plain()).await;
+    let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
+    eventually("the latest feature level", is_latest).await;
+    ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
+    let held = ada.receive(by("worker", up_to(JOBS, 1))).await.unwrap();
+    let listed = pages(&ada, ItemState::Leased, 10).await.remove(0).pop();
+    let request = v1::GetItemRequest { parent: JOBS.into(), item: 1, ..Default::default() };
+    let response = ada.queues().get_item(ada.request(request.clone())).await.unwrap().into_inner();
+    assert_eq!(response.item, listed);
+    let mut session = ada.begin("lab").await.unwrap();
+    session.ask(1, Asked::GetItem(request.clone()));
+    let v1::server_frame::Body::GetItem(reply) = session.reply(1).await else { panic!("another reply") };
+    assert_eq!(reply.item, listed);
+
+    ada.ack_all(&held).await;
+    session.ask(2, Asked::GetItem(request.clone()));
+    assert_eq!(session.refused(2).await, ErrorReason::ItemNotFound);
+    let status = ada.queues().get_item(ada.request(request)).await.unwrap_err();
+    assert_eq!(status.code(), tonic::Code::NotFound);
+    assert!(status.message().contains("no item 1"), "{status:?}");
 }
 
 #[tokio::test]

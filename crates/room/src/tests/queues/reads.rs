@@ -86,6 +86,48 @@ fn an_item_is_read_with_all_that_is_known_of_it() {
     assert_eq!((five.group.as_deref(), five.attempts), (Some(&b"g"[..]), 0));
 }
 
+/// Checks that `read::item` finds exactly the listed items, with the same content. Returns their number.
+fn check_single_reads(shard: &Shard) -> usize {
+    let places = [ItemPlace::Ready, ItemPlace::InFlight, ItemPlace::Delayed, ItemPlace::Grouped];
+    let listed: Vec<_> = places.into_iter().flat_map(|place| all(shard, place, 100)).collect();
+    for number in (0..300).chain([u64::MAX]) {
+        let found = read::item(&shard.tables, GROUP, ROOM, &queue(), number).unwrap();
+        assert_eq!(found.as_ref(), listed.iter().find(|item| item.number == number), "item {number}");
+    }
+    listed.len()
+}
+
+#[test]
+fn one_item_is_read_as_listed_in_every_state() {
+    let shard = full_house();
+    assert_eq!(check_single_reads(&shard), 9);
+    assert_eq!(read::item(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1), Ok(None));
+}
+
+#[test]
+fn one_item_of_a_pack_is_read_as_listed_until_it_is_removed() {
+    let mut shard = Shard::with_room();
+    shard.run(send(&["x"; 128]));
+    shard.run(send(&["a", "b", "c"]));
+    shard.lease(5);
+    assert_eq!(check_single_reads(&shard), 131);
+    shard.run(ack(&[(1, 1)]));
+    shard.run(nack(&[(2, 1)], None));
+    shard.run(reject(&[(4, 1)]));
+    shard.run(cancel(&[7, 129]));
+    assert_eq!(check_single_reads(&shard), 127);
+}
+
+#[test]
+fn an_expired_item_is_not_found() {
+    let mut shard = Shard::with_room();
+    shard.run(send_each(&[("one", ttl(10))]));
+    assert_eq!(check_single_reads(&shard), 1);
+    shard.wait(1_000);
+    shard.advance();
+    assert_eq!(check_single_reads(&shard), 0);
+}
+
 #[test]
 fn attempts_and_deaths_are_read() {
     let mut shard = full_house();
@@ -253,6 +295,7 @@ fn reads_of_a_room_being_removed_find_less_and_never_fail() {
         for place in [ItemPlace::Ready, ItemPlace::InFlight, ItemPlace::Delayed, ItemPlace::Grouped] {
             assert!(read::items(&shard.tables, GROUP, ROOM, &queue(), place, None, (9, 99)).is_ok());
         }
+        assert!((1..=9).all(|number| read::item(&shard.tables, GROUP, ROOM, &queue(), number).is_ok()));
         assert!(read::consumers(&shard.tables, GROUP, ROOM, &queue(), 9).is_ok());
         assert!(read::held(&shard.tables, GROUP, ROOM, &queue(), &ann(), "a", 0, (9, 99)).is_ok());
         assert!(read::queue_stats(&shard.tables, GROUP, ROOM, &queue(), Timestamp(shard.now)).is_ok());

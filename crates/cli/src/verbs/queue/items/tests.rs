@@ -177,3 +177,14 @@ ITEM  ATTEMPTS  SEND TIME             SENDER  PRIORITY  GROUP  STANDING         
     assert_eq!(items(Output::Json, &[leased]).expect("text"), expected);
     assert_eq!(item_fields(&ready)["consumer"], Value::Null);
 }
+
+#[test]
+fn one_item_is_printed_with_its_state_and_whole_body() {
+    let body = "x".repeat(500);
+    let content = Some(v1::NewItem { body: body.clone().into(), ..Default::default() });
+    let grouped = v1::QueueItem { item: 7, state: v1::ItemState::Grouped.into(), content, ..Default::default() };
+    let table = super::item(Output::Table, &grouped).unwrap();
+    assert!(table.contains("grouped") && table.contains(&body), "{table}");
+    let object: Value = serde_json::from_str(&super::item(Output::Json, &grouped).unwrap()).unwrap();
+    assert_eq!(object, item_fields(&grouped));
+}
