@@ -35,6 +35,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
         let refusals =
             [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
+        ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // An old gateway passes the frames on. A new host refuses them, but does not know the old hosts.
         if leader >= old {
