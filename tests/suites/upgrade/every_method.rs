@@ -100,7 +100,7 @@ impl Caller<'_> {
         let version = self.unary(request!(CreateDocumentVersionRequest { name: name })).await?.version;
         self.unary(request!(EditTextRequest { name: name, root: "t", edits: [request!(TextEdit { insert: "!" })] }))
             .await?;
-        let patch = r#"[{"op": "add", "path": "/m/key", "value": 1}]"#;
+        let patch = r#"[{"op": "add", "path": "/m", "value": {"key": 1}}]"#;
         self.unary(request!(PatchDocumentRequest { name: name, patch: patch })).await?;
         let diff = self.unary(request!(DiffDocumentRequest { name: name, from_version: version })).await?;
         ensure!(diff.texts.len() == 1, "{diff:?}");

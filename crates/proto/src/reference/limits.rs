@@ -167,7 +167,8 @@ fn queues() -> Vec<Limit> {
     let setting = |limit: Limit| limit.refused(ErrorReason::FieldInvalid);
     let in_flight = (*MAX_IN_FLIGHT_RANGE.start()).into()..=(*MAX_IN_FLIGHT_RANGE.end()).into();
     vec![
-        limit("queues of a room", "", to(count(MAX_QUEUES_PER_ROOM.into()))).refused(ErrorReason::QueueLimit),
+        limit("queues of a room", "MAX_QUEUES_PER_ROOM", to(count(MAX_QUEUES_PER_ROOM.into())))
+            .refused(ErrorReason::QueueLimit),
         limit("items of a queue", "DEFAULT_MAX_ITEMS MAX_MAX_ITEMS", to(count(MAX_MAX_ITEMS)))
             .default(count(DEFAULT_MAX_ITEMS))
             .refused(ErrorReason::QueueFull)
