@@ -1,9 +1,9 @@
-//! openraft's state machine on top of a caller's [`StateMachine`].
+//! Implements openraft's state machine on top of the caller's [`StateMachine`].
 //!
-//! Committed entries are applied in batches; what a batch writes, how far it came and the membership it leaves are one
-//! atomic write, so a crash never shows one without the other. That write is not synced: what is lost of it is applied
-//! again from the log. A batch waits until its entries are written, so that the engine's write-ahead log always holds
-//! an entry before its effects.
+//! Committed entries are applied in batches. A batch's writes, the applied index and the membership form one atomic
+//! write, so they stay consistent after a crash. That write is not synced: if it is lost, the entries are applied again
+//! from the log. A batch waits until its entries are written, so that the engine's write-ahead log always holds an
+//! entry before its effects.
 
 use std::io;
 use std::sync::Arc;
@@ -31,36 +31,36 @@ pub(crate) struct Applier {
     engine: Arc<dyn Engine>,
     log: Arc<GroupLog>,
     lane: Arc<ApplyLane>,
-    /// Only ever used exclusively: openraft asks for `Sync`, and a state machine is only `Send`.
+    /// The mutex is never contended. It is there because openraft requires `Sync` and a state machine is only `Send`.
     machine: Mutex<Box<dyn StateMachine>>,
     applied: Option<LogId>,
     membership: StoredMembership,
     progress: watch::Sender<ApplyProgress>,
     compaction: Compaction,
-    /// Tells by being dropped that nothing more is applied.
+    /// Dropped with the applier, which signals that no more entries will be applied.
     _gone: oneshot::Sender<()>,
 }
 
-/// When the next compaction is due.
+/// Tracks when the next log compaction is due.
 #[derive(Debug, Clone, Copy)]
 struct Compaction {
     after_entries: u64,
     after_bytes: u64,
-    /// Index after the last entry, and bytes applied since, as of the last one.
+    /// Next index to apply at the time of the last log compaction. `bytes` counts the bytes applied since then.
     end: u64,
     bytes: u64,
 }
 
-/// What others may watch of the applier.
+/// Progress that the applier publishes to other tasks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ApplyProgress {
-    /// Whose entry was applied last.
+    /// Leader and term of the last applied entry.
     pub(crate) leadership: Option<LeaderTerm>,
-    /// How often enough log had gathered for a compaction.
+    /// Number of times that the log has grown enough to need compaction.
     pub(crate) compactions_due: u64,
 }
 
-/// A new applier, and how to watch it.
+/// A new applier, with channels for watching its progress and its end.
 pub(crate) struct Opened {
     pub(crate) applier: Applier,
     pub(crate) progress: watch::Receiver<ApplyProgress>,
@@ -156,7 +156,7 @@ impl Applier {
         Ok(())
     }
 
-    /// Moves on over the entries; returns those that mean something to the state machine.
+    /// Advances the applied log id and the membership. Returns the entries that carry state machine commands.
     fn note_positions(&mut self, work: &[Work]) -> Vec<Committed> {
         let mut committed = Vec::with_capacity(work.len());
         for (entry, responder) in work {
@@ -190,7 +190,7 @@ impl Applier {
         writes.put(Family::State, key, value);
     }
 
-    /// Wakes watchers only when something changed that they act on.
+    /// Publishes progress. Wakes watchers only if the leader changed or a log compaction is due.
     fn report(&mut self, bytes: u64) {
         let leadership = self.applied.map(|applied| applied.leader_id.into());
         let end = self.applied.map_or(0, |applied| applied.index + 1);
@@ -209,8 +209,8 @@ impl Applier {
         });
     }
 
-    /// Nothing that the new state relies on is in the log: it holds its own position and membership. What this group
-    /// queued before is durable first all the same, as the order of the queue says everywhere else.
+    /// Installs a snapshot. The snapshot contains its own log id and membership, so it does not depend on the log. The
+    /// group's earlier queued writes are still made durable first, to preserve the log queue's ordering guarantee.
     async fn install(&mut self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), io::Error> {
         let replacing = self.lane.replace();
         self.log.queue.write_durably(WriteBatch::new(), None).await.map_err(io::Error::other)?;
@@ -284,14 +284,14 @@ impl RaftStateMachine<Raft> for Applier {
     }
 }
 
-/// The state as it is now, and how far it reaches.
+/// Returns a snapshot of the current state, with its last applied log id.
 fn present(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Snapshot, EngineError> {
     let view = engine.clone().snapshot();
     let meta = engine.damage().reporting(snapshot::meta_of(&*view, group))?;
     Ok(Snapshot { meta, snapshot: SnapshotState::Pinned { group, view } })
 }
 
-/// "Builds" what is on disk already; only how far it reaches matters.
+/// Snapshot builder that copies nothing: the state is already on disk, and only its last applied log id is needed.
 pub(crate) struct Builder {
     group: GroupId,
     engine: Arc<dyn Engine>,

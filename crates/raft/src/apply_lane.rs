@@ -1,12 +1,12 @@
-//! Who may write a replica's state: one at a time.
+//! Serializes the writers of a replica's state.
 //!
-//! Apply, the installation of a snapshot and local writes exclude each other. Apply and local writes hold a lock from
-//! their first read to their write. An installation waits for the disk, so it holds no lock; it closes the lane to local
-//! writes instead, and what a local write read is never older than the state that it writes into.
+//! Apply, snapshot installation and local (unreplicated) writes exclude each other. Apply and local writes hold a lock
+//! from their first read to their write. An installation waits for the disk, so it holds no lock and blocks local
+//! writes through the phase below. A local write therefore never reads one state and writes into a newer one.
 //!
 //! ```text
 //! Open -- an installation begins --> Replacing -- it is done --> Open
-//! any -- the replica stops, or an installation breaks off --> Closed
+//! any -- the replica stops, or an installation is aborted --> Closed
 //! ```
 
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) struct ApplyLane {
     reopened: Notify,
 }
 
-/// What local writes find.
+/// Determines if local writes run, wait or fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Open,
@@ -36,19 +36,20 @@ enum Phase {
     Closed,
 }
 
-/// Why a local write did not run.
+/// Reason why a local write did not run.
 enum Turn<F> {
-    /// The lane is closed for a moment; the write is given back.
+    /// A snapshot is being installed. The closure is returned for a retry.
     Later(F),
     Never,
 }
 
-/// The turn of apply, until dropped.
+/// Guard that gives apply exclusive access to the state.
 pub(crate) struct Applying<'a> {
     _phase: MutexGuard<'a, Phase>,
 }
 
-/// The turn of an installation. Dropped before it is done, nobody knows what the state is: the lane stays closed.
+/// Guard held during a snapshot installation. If it is dropped before `done`, the state is unknown and local writes
+/// fail from then on.
 pub(crate) struct Replacing<'a> {
     lane: &'a ApplyLane,
     done: bool,
@@ -59,7 +60,8 @@ impl ApplyLane {
         Arc::new(ApplyLane { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
-    /// Waits for a local write that is under way. Apply is never refused: whoever applies has not stopped.
+    /// Locks the state for apply, waiting for any running local write. Never fails: a replica that applies has not
+    /// stopped.
     pub(crate) fn apply(&self) -> Applying<'_> {
         Applying { _phase: self.phase.lock() }
     }
@@ -72,7 +74,7 @@ impl ApplyLane {
         Replacing { lane: self, done: false }
     }
 
-    /// Refuses local writes from now on. One that is under way has ended when this returns.
+    /// Rejects local writes from now on. Waits for a running local write to finish.
     pub(crate) fn close(&self) {
         *self.phase.lock() = Phase::Closed;
         self.reopened.notify_waiters();
@@ -85,7 +87,7 @@ impl ApplyLane {
     ) -> Result<R, LocalWriteError> {
         let mut build = build;
         let written = loop {
-            // Made before the phase is looked at, so that no opening is missed.
+            // Register before checking the phase, so that no wakeup is missed.
             let reopened = self.reopened.notified();
             match self.try_write(build) {
                 Ok(written) => break written,

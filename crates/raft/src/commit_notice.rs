@@ -1,10 +1,11 @@
-//! Tells followers about commits late, and about several at once.
+//! Delays and batches the commit index updates that a leader sends to followers.
 //!
-//! openraft announces each commit as soon as it happens, with an append of its own if no entry is waiting. No client waits
-//! for a follower to apply, so that is wasted work. A follower that learns of several commits together applies them as one
-//! batch, and does not store an item that was sent, delivered and acknowledged within it.
+//! openraft announces each commit immediately, with an empty append if no entry is pending. No client waits for a
+//! follower to apply, so that is wasted work. A follower that learns of several commits together applies them as one
+//! batch, and never stores a queue item that was sent, delivered and acknowledged within that batch.
 //!
-//! Raft allows a leader to name an older commit than its own. The price is that a new leader has a few more entries to apply.
+//! Raft allows a leader to send an older commit index than its own. The cost is that a new leader has a few more
+//! entries to apply.
 
 use std::time::Duration;
 
@@ -16,15 +17,16 @@ use tokio::time::{Instant, timeout_at};
 use crate::stored_log::end_of;
 use crate::types::{LogId, Raft};
 
-/// Committed entries at which a follower is told before the delay is over. It answers no append while it applies them.
+/// Number of unannounced commits that ends the delay early. Kept small because a follower answers no append while it
+/// applies them.
 const MAX_UNTOLD_ENTRIES: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
-/// Returns the requests of a session with a follower, with each commit announced up to `delay` later.
+/// Wraps the stream of append requests to one follower, announcing each commit up to `delay` late.
 ///
-/// The first request goes as it is: it may ask where the logs part. Any later one without entries follows requests that
-/// succeeded, so it can be dropped in favour of the next.
+/// The first request is passed on unchanged, because it may probe for the point where the logs diverge. A later request
+/// without entries follows successful requests, so it can be dropped in favour of the next.
 pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + 'static,
@@ -37,9 +39,9 @@ struct Session {
     requests: BoxStream<'static, Request>,
     delay: Duration,
     is_first: bool,
-    /// Last commit that the follower was told.
+    /// Last commit announced to the follower.
     told: Option<LogId>,
-    /// Time by which it must be told of a later one.
+    /// Deadline for announcing a newer commit.
     due: Option<Instant>,
 }
 
@@ -51,7 +53,7 @@ impl Session {
         }
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
         while request.entries.is_empty() {
-            // Nothing is lost when time ends: the request that is being made stays in the stream.
+            // A timeout loses nothing: a request that is still being built stays in the stream.
             let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else { return Some(self.tell(request)) };
             request = next;
         }
@@ -61,8 +63,8 @@ impl Session {
         Some(Request { leader_commit: self.told, ..request })
     }
 
-    /// True when few commits are untold, and another request will follow: openraft makes one when the last entry of this one
-    /// is committed.
+    /// True if few commits are unannounced and another request will follow. openraft sends one when this request's last
+    /// entry is committed.
     fn can_wait(&self, request: &Request) -> bool {
         let committed_end = end_of(request.leader_commit);
         let sent_end = end_of(request.entries.last().map(|entry| entry.log_id));
@@ -89,7 +91,7 @@ mod tests {
         LogId::new(LeaderId { term: 1, node_id: 1 }, index)
     }
 
-    /// A session whose first request has said that entry 1 is committed.
+    /// A replication stream whose first request has announced that entry 1 is committed.
     struct Follower {
         queue: mpsc::Sender<Request>,
         requests: BoxStream<'static, Request>,
@@ -115,7 +117,7 @@ mod tests {
             self.queue.try_send(request).unwrap();
         }
 
-        /// Returns the commit of the next request, and how long that request took to come.
+        /// Returns the commit index of the next request, and how long that request took to arrive.
         async fn next(&mut self) -> (u64, Duration) {
             let begun = Instant::now();
             let request = self.requests.next().await.unwrap();

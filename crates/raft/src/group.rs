@@ -1,4 +1,4 @@
-//! One replica of one group: what its host can ask of it.
+//! The operations that a host can call on one replica of a Raft group.
 
 mod errors;
 mod keeper;
@@ -51,18 +51,18 @@ pub(crate) struct Replica {
     pub(crate) log: Arc<GroupLog>,
     pub(crate) lane: Arc<ApplyLane>,
     pub(crate) leadership: watch::Receiver<Leadership>,
-    /// The leadership this replica holds by a majority that still answers.
+    /// This replica's leader term, or `None` if it is not the leader or has lost contact with its quorum.
     pub(crate) leading: watch::Receiver<Option<LeaderTerm>>,
     /// One permit for each proposal that may wait for its reply.
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
     pub(crate) heard: Arc<Heard>,
-    /// Leadership is being handed over: new proposals are refused, so that a follower can catch up to the end.
+    /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
     pub(crate) handing_over: AtomicBool,
     pub(crate) running: Mutex<Option<Running>>,
 }
 
-/// What must end before the replica is gone.
+/// The background work that `shutdown` must stop and wait for.
 pub(crate) struct Running {
     pub(crate) keeper: JoinHandle<()>,
     pub(crate) stop_keeper: oneshot::Sender<()>,
@@ -79,7 +79,7 @@ impl Group {
         self.0.id
     }
 
-    /// The group has members, as far as this replica knows.
+    /// True if this replica knows a membership for the group.
     pub async fn is_initialized(&self) -> bool {
         self.0.raft.is_initialized().await.unwrap_or(false)
     }
@@ -98,18 +98,18 @@ impl Group {
         })
     }
 
-    /// Appends a payload and returns what applying it on this replica returned. With `bound_to` it is appended only
-    /// under that leadership. Answers as soon as leadership is lost, or its majority silent for longer than a follower
-    /// would wait.
+    /// Appends a payload and returns the reply from applying it on this replica. With `bound_to`, the payload is
+    /// appended only in that leader term. Fails as soon as leadership is lost, or the quorum has been silent long
+    /// enough for followers to start an election.
     pub async fn propose(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Reply, ProposeError> {
         self.begin(payload, bound_to).await?.outcome().await
     }
 
-    /// The first half of [`Self::propose`]: returns once the payload stands in this replica's log. What is begun after
-    /// that under the same leadership comes after it, or not at all.
+    /// The first half of [`Self::propose`]: returns once the payload is in this replica's log. A later proposal in the
+    /// same leader term is appended after it, or not at all.
     ///
-    /// Handing it over would not be enough: while a leader's lease has lapsed openraft refuses what it is given, and takes
-    /// the next thing in the same term once a follower has answered.
+    /// Passing the payload to openraft is not enough for that order: openraft rejects proposals while the leader's
+    /// lease is expired, and accepts the next one in the same term once a follower has answered.
     pub async fn begin(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Proposed, ProposeError> {
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
@@ -123,7 +123,7 @@ impl Group {
         tokio::select! {
             biased;
             () = appended.notified() => Ok(proposed),
-            // An outcome without that is a refusal.
+            // An outcome that arrives before the append is a rejection.
             refused = proposed.settled() => Err(refused.err().unwrap_or(ProposeError::Unknown)),
         }
     }
@@ -134,7 +134,7 @@ impl Group {
         if replica.node.is_damaged() {
             return Err(BarrierError::Stopped);
         }
-        // A leader without a majority waits one lease for it; what is longer than two hangs.
+        // A leader without a quorum waits one lease period. Treat a wait of more than two as a hang.
         let limit = 2 * replica.node.options.election_timeout_max;
         let read = timeout(limit, replica.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         match read {
@@ -150,14 +150,14 @@ impl Group {
         }
     }
 
-    /// Changes local state of this replica alone. `build` sees the state as it is and fills the writes; between what it
-    /// reads and what is written from it no entry is applied and no snapshot installed. Returns once the writes are
-    /// readable; they are not synced, and lost only together with all that was applied after them. They are part of the
-    /// snapshots that this replica sends.
+    /// Changes state on this replica only, without replication. `build` reads the current state and fills the write
+    /// batch; no entry is applied and no snapshot installed between its reads and the write. Returns once the writes
+    /// are readable. They are not synced, but a crash loses them only together with everything applied after them. They
+    /// are included in the snapshots that this replica sends.
     ///
-    /// The writes must mean the same to every reader as what they replace, or the replicas differ. Apply waits for
-    /// `build` on its thread, so it should read and write little and compute nothing. During an installation the call
-    /// waits.
+    /// The new data must be equivalent, for every reader, to the data it replaces, or the replicas diverge. `build`
+    /// blocks apply, so it should read and write little and do no heavy computation. During a snapshot installation the
+    /// call waits.
     ///
     /// # Panics
     /// If a key is not in `Family::State` under this group and [`LOCAL_CLASS`](crate::LOCAL_CLASS).
@@ -168,9 +168,9 @@ impl Group {
         self.0.lane.write_local(build).await
     }
 
-    /// Hands leadership to a voter that has the whole log; returns the new leader. Proposals are refused meanwhile, and
-    /// those under way finish first. One attempt: an attempt that is lost leaves the group without a leader until an
-    /// election.
+    /// Transfers leadership to a fully caught-up voter and returns the new leader. New proposals are rejected
+    /// meanwhile, and pending ones finish first. Makes one attempt; if that is lost, the group has no leader until the
+    /// next election.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, TransferError> {
         let replica = &*self.0;
         let deadline = Instant::now() + replica.node.options.transfer_timeout;
@@ -186,24 +186,24 @@ impl Group {
         replica.new_leader(deadline).await
     }
 
-    /// Adds a replica that receives the log without a vote; how far it has come is in [`GroupStatus::matched`].
+    /// Adds a learner and returns without waiting for it to catch up. Its progress is in [`GroupStatus::matched`].
     ///
-    /// openraft's own wait is not used: it takes a replica for caught up that lacks a few thousand entries, and so one
-    /// that never answered while the log is short.
+    /// openraft's blocking mode is not used: it treats a learner that lags by a few thousand entries as caught up, so
+    /// with a short log it accepts a learner that never answered.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
         let added = self.0.raft.add_learner(replica.0, address, false).await;
         added.map(|_| ()).map_err(|error| self.0.membership_error(error))
     }
 
-    /// Takes out replicas that have no vote.
+    /// Removes learners from the group.
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
         let removed = self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false).await;
         removed.map(|_| ()).map_err(|error| self.0.membership_error(error))
     }
 
-    /// Makes exactly these members the voters; others leave. They must be voters or learners already. Refused if the
-    /// members change meanwhile.
+    /// Makes exactly these members the voters and removes the other voters. They must be voters or learners already.
+    /// Fails if the membership changes concurrently.
     pub async fn change_members(&self, voters: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
         let last_membership_log_id = *self.0.metrics().membership_config.log_id();
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
@@ -212,7 +212,7 @@ impl Group {
         changed.map(|_| ()).map_err(|error| self.0.membership_error(error))
     }
 
-    /// The last index that a leader has reported as committed by the group; none from a start until one was heard.
+    /// Returns the last commit index reported by a leader, or `None` if no leader was heard since startup.
     pub fn cluster_committed(&self) -> Option<u64> {
         self.0.metrics().cluster_committed.map(|position| position.index)
     }
@@ -245,13 +245,13 @@ impl Group {
         }
     }
 
-    /// Who leads, for as long as the receiver is held; closed once the replica has stopped.
+    /// Returns a watch on the group's leadership. The channel closes when the replica stops.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.0.leadership.clone()
     }
 
-    /// Stops the replica; returns once it writes nothing more, and the group may be opened again. What it had accepted
-    /// may still commit elsewhere.
+    /// Stops the replica. Returns once it has stopped writing and the group can be opened again. Proposals that it
+    /// accepted may still commit on other replicas.
     pub async fn shutdown(self) {
         let running = self.0.running.lock().take();
         let Some(running) = running else { return };
@@ -260,10 +260,10 @@ impl Group {
             tracing::warn!(
                 group = self.0.group.0,
                 replica = self.0.id.0,
-                "the replica had broken before it was stopped"
+                "the replica had failed before it was stopped"
             );
         }
-        // Either has ended already if sending fails.
+        // An error here only means that the task has already ended.
         let _ = running.stop_keeper.send(());
         let _ = running.keeper.await;
         let _ = running.applier_gone.await;
@@ -271,7 +271,7 @@ impl Group {
     }
 }
 
-/// A payload that is on its way. Dropped, it stays on its way, and nobody learns what became of it.
+/// A pending proposal. Dropping it does not cancel the proposal; only the outcome is discarded.
 pub struct Proposed {
     replica: Arc<Replica>,
     tenure: LeaderTerm,
@@ -296,7 +296,8 @@ impl Proposed {
             _ = leading.wait_for(|now| *now != Some(*tenure)) => return Err(ProposeError::Unknown),
         };
         match outcome {
-            // An entry with a payload has a reply; without one the machine broke and the replica stops.
+            // Every entry with a payload has a reply. A missing reply means that the state machine failed and the
+            // replica is stopping.
             Ok(written) => written.data.into_reply().ok_or(ProposeError::Unknown),
             Err(ClientWriteError::ForwardToLeader(forward)) => {
                 let (leader, term) = replica.forward(forward);
@@ -308,7 +309,7 @@ impl Proposed {
 }
 
 impl Replica {
-    /// The leadership a proposal is made under.
+    /// Returns the leader term in which to propose, or an error if this replica cannot accept proposals.
     fn tenure(
         &self,
         leading: &mut watch::Receiver<Option<LeaderTerm>>,
@@ -334,18 +335,18 @@ impl Replica {
         }
     }
 
-    /// Who to ask instead, as openraft knows it.
+    /// Returns the leader to redirect to, if openraft knows one, and the current term.
     fn forward(&self, forward: ForwardToLeader<Raft>) -> (Option<(ReplicaId, PeerAddress)>, u64) {
         let leader = forward.leader_id.map(ReplicaId).zip(forward.leader_node).filter(|(leader, _)| *leader != self.id);
         (leader, self.metrics().current_term)
     }
 
-    /// A copy: holding the borrow would hold up the core.
+    /// Returns a copy of the metrics, because holding the borrow would block openraft's core task.
     fn metrics(&self) -> RaftMetrics<Raft> {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// Waits for a voter that has the whole log and was heard of lately; of several, the one heard of last.
+    /// Waits for a voter that has the whole log and responded recently. Prefers the one that responded last.
     async fn caught_up_voter(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
         let mut changes = self.raft.metrics();
         loop {
@@ -378,7 +379,7 @@ impl Replica {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(TransferError::Stopped),
                 Err(_) => {
-                    tracing::warn!(group = self.group.0, replica = self.id.0, "leadership was offered and not taken");
+                    tracing::warn!(group = self.group.0, replica = self.id.0, "the leadership transfer timed out");
                     return Err(TransferError::TimedOut);
                 }
             }
@@ -406,7 +407,7 @@ impl Replica {
     }
 }
 
-/// The voter to hand over to, if any has the whole log.
+/// Returns the target for a leadership transfer, if any voter has the whole log.
 fn caught_up(metrics: &RaftMetrics<Raft>, heard_within: Duration) -> Option<ReplicaId> {
     let matched = metrics.replication.as_ref()?;
     let heard = metrics.heartbeat.as_ref()?;

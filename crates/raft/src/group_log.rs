@@ -1,8 +1,8 @@
-//! One group's log: what openraft writes through and reads from, and apply waits for.
+//! The Raft log of one group. openraft writes and reads it, and apply waits for its writes.
 //!
-//! Positions are kept in memory and decide; the engine follows through the writer's queue, in order. An entry is
-//! readable as soon as it is appended (from the cache), written some time later, durable later still. A call that only
-//! one task at a time may make says so.
+//! The log positions in memory are authoritative; the engine follows in order, through the log writer's queue. An
+//! appended entry is readable at once (from the cache), is written later, and becomes durable later still. Methods that
+//! must not be called concurrently say so.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,7 +28,7 @@ pub(crate) struct GroupLog {
     pub(crate) queue: LogQueue,
     /// Every entry before this index is written.
     written_end: Arc<watch::Sender<u64>>,
-    /// Every replica holds the entries before this index, durably and for good.
+    /// Fully replicated index: all entries before it are committed and durable on every replica.
     held_by_all: AtomicU64,
     state: Mutex<LogState>,
 }
@@ -36,17 +36,17 @@ pub(crate) struct GroupLog {
 struct LogState {
     vote: Option<Vote>,
     committed: Option<LogId>,
-    /// `committed` differs from what is queued for the engine.
+    /// True if `committed` changed since it was last queued for writing.
     committed_changed: bool,
     purged: Option<LogId>,
-    /// Index of the first entry, or where it will be: after the last purged one.
+    /// Index of the first entry. In an empty log, the index after the last purged entry.
     start: u64,
     last: Option<LogId>,
     cache: LogCache,
-    /// Where the bytes of the log lie: of what was appended since the replica was opened, and of what lies before that
-    /// as soon as it is read.
+    /// Byte offsets within the log. Covers entries appended since the replica was opened, and older entries once they
+    /// are scrubbed.
     milestones: Milestones,
-    /// What the log held when the replica was opened, until all of it is read.
+    /// Progress of the scrub of the entries that existed at startup. `None` once it is complete.
     scrubbing: Option<Scrubbing>,
 }
 
@@ -98,13 +98,13 @@ impl GroupLog {
         self.state.lock().committed
     }
 
-    /// Last purged and last position; the same where the log is empty.
+    /// Returns the last purged log id and the last log id. They are equal if the log is empty.
     pub(crate) fn bounds(&self) -> (Option<LogId>, Option<LogId>) {
         let state = self.state.lock();
         (state.purged, state.last)
     }
 
-    /// Returns once the vote is durable. One task at a time.
+    /// Saves the vote and returns once it is durable. Must not be called concurrently.
     pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), WriterGone> {
         let mut batch = WriteBatch::new();
         let key = keys::vote(self.group);
@@ -115,14 +115,15 @@ impl GroupLog {
         Ok(())
     }
 
-    /// Remembers how far the group has committed; saved with the next append.
+    /// Records the commit position in memory. It is persisted with the next append.
     pub(crate) fn note_committed(&self, committed: Option<LogId>) {
         let mut state = self.state.lock();
         state.committed = committed;
         state.committed_changed = true;
     }
 
-    /// Makes entries readable and queues them. `acknowledge` is called once they are durable. One task at a time.
+    /// Makes entries readable and queues them for writing. `acknowledge` is called once they are durable. Must not be
+    /// called concurrently.
     pub(crate) async fn append(
         &self,
         entries: impl IntoIterator<Item = Entry>,
@@ -166,8 +167,8 @@ impl GroupLog {
         batch
     }
 
-    /// Drops the entries after `last` and returns once that is durable: a vote or an append that follows must not come
-    /// back beside what was dropped. One task at a time.
+    /// Deletes the entries after `last` and returns once that is durable, so that they cannot reappear next to a later
+    /// vote or append after a crash. Must not be called concurrently.
     pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), WriterGone> {
         let (from, to) = {
             let mut state = self.state.lock();
@@ -189,8 +190,8 @@ impl GroupLog {
         self.queue.write_durably(batch, Some((self.written_end.clone(), from))).await
     }
 
-    /// Drops the entries up to `to`, inclusive. Not waited for: should it be lost, the log is only longer than needed,
-    /// and what the entries did was written before. One task at a time.
+    /// Deletes the entries up to `to`, inclusive, without waiting for the write. Losing the purge only leaves a longer
+    /// log, and the entries' effects were written earlier. Must not be called concurrently.
     pub(crate) async fn purge(&self, to: LogId) -> Result<(), WriterGone> {
         let (from, old_end, end) = {
             let mut state = self.state.lock();
@@ -213,7 +214,7 @@ impl GroupLog {
         let value = keys::encode_log_id(&key, &to);
         batch.put(Family::Log, key, value);
         self.delete_entries(&mut batch, from, old_end.min(to.index + 1));
-        // Past the end of the log the purge also moves the end.
+        // A purge beyond the last entry also advances the end of the log.
         let log_end = (end > old_end).then(|| (self.written_end.clone(), end));
         self.queue.write(LogWrite { batch, log_end, acknowledge: None, is_vote: false }).await?;
         reached(Point::PurgeQueued);
@@ -248,8 +249,7 @@ impl GroupLog {
         self.written_end.send_replace(u64::MAX);
     }
 
-    /// The entries of a range, gapless; fewer where the log begins later or ends earlier. Stops after the entry that
-    /// brings the size to `max_bytes`.
+    /// Returns the consecutive entries in `from..to` that the log holds. Stops when their size reaches `max_bytes`.
     pub(crate) fn read(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
         self.engine.damage().reporting(self.read_unreported(from, to, max_bytes))
     }
@@ -275,7 +275,7 @@ impl GroupLog {
             };
             let found = self.read_stored(next, stored_to, &mut read)?;
             let state = self.state.lock();
-            // The log may have been cut at either end while the lock was free; otherwise every entry must be there.
+            // A missing entry is damage, unless the log was truncated or purged while the lock was released.
             if found < stored_to && !read.is_full() && state.start <= found && found < state.end() {
                 return Err(EngineError::Damaged(format!(
                     "group {} lacks log entry {found} of its log {}..{}",
@@ -291,7 +291,7 @@ impl GroupLog {
         }
     }
 
-    /// Reads from the engine; returns the index it came to.
+    /// Reads entries from the engine. Returns the index after the last entry read.
     fn read_stored(&self, from: u64, to: u64, read: &mut Reading) -> Result<u64, EngineError> {
         let mut next = from;
         for pair in self.engine.scan(Family::Log, keys::entries(self.group, from, to)) {
@@ -305,36 +305,36 @@ impl GroupLog {
         Ok(next)
     }
 
-    /// The oldest index that must stay so that about `keep_bytes` of log stay; none while what is known of the log is
-    /// shorter.
+    /// Returns the oldest index to keep in order to retain about `keep_bytes` of log, or `None` if the known log is
+    /// smaller.
     pub(crate) fn keep_from(&self, keep_bytes: u64) -> Option<u64> {
         self.state.lock().milestones.keep_from(keep_bytes)
     }
 
-    /// Where the entries end that no replica needs from another; zero while nobody has said so.
+    /// Returns the index below which every replica has the log, or zero if no leader has reported it yet.
     pub(crate) fn held_by_all(&self) -> u64 {
         self.held_by_all.load(Ordering::Relaxed)
     }
 
-    /// What was once held by all stays so: an older word changes nothing.
+    /// Advances the fully replicated index. A lower value is ignored.
     pub(crate) fn note_held_by_all(&self, end: u64) {
         self.held_by_all.fetch_max(end, Ordering::Relaxed);
     }
 
-    /// Bytes of the log, as far as they are known.
+    /// Returns the size of the log in bytes, excluding old entries until the scrub completes.
     pub(crate) fn known_bytes(&self) -> u64 {
         self.state.lock().milestones.bytes()
     }
 
-    /// Reads about `max_bytes` more of what the log held when the replica was opened, checking every entry and that none
-    /// is missing. Says whether anything is left. Blocks in the engine. One task at a time.
+    /// Verifies about `max_bytes` more of the entries that existed at startup, checking for corruption and gaps.
+    /// Returns true if entries remain. Blocks in the engine. Must not be called concurrently.
     pub(crate) fn scrub(&self, max_bytes: usize) -> Result<bool, EngineError> {
         let Some(range) = self.state.lock().scrubbing.as_ref().map(Scrubbing::rest) else { return Ok(false) };
         let sizes = self.read_sizes(range.clone(), max_bytes);
         let sizes = self.engine.damage().reporting(sizes)?;
         let mut state = self.state.lock();
         let LogState { scrubbing: Some(scrubbing), milestones, .. } = &mut *state else { return Ok(false) };
-        // The log may have been cut at either end meanwhile; otherwise every entry must be there.
+        // A missing entry is damage, unless the log was truncated or purged in the meantime.
         let missing = scrubbing.add(range.start, &sizes, max_bytes);
         if let Some(index) = missing {
             drop(state);
@@ -349,7 +349,7 @@ impl GroupLog {
         Ok(true)
     }
 
-    /// Sizes of the stored entries from the start of a range on, without a hole.
+    /// Returns the sizes of the consecutive stored entries at the start of `range`.
     fn read_sizes(&self, range: std::ops::Range<u64>, max_bytes: usize) -> Result<Vec<u64>, EngineError> {
         let mut sizes = Vec::new();
         let mut bytes = 0;
@@ -365,7 +365,7 @@ impl GroupLog {
         Ok(sizes)
     }
 
-    /// What apply reads: entries from `from` on, as many as one batch holds. Never fewer because they were purged.
+    /// Reads one apply batch, starting at `from`. Fails if that entry was already purged.
     pub(crate) fn read_for_apply(&self, from: u64, to: u64) -> Result<Vec<Entry>, EngineError> {
         let batch_to = to.min(from.saturating_add(MAX_APPLY_ENTRIES as u64));
         let entries = self.read(from, batch_to, MAX_APPLY_BYTES)?;
@@ -378,7 +378,7 @@ impl GroupLog {
     }
 }
 
-/// What a read has gathered so far.
+/// The entries collected so far by one read.
 struct Reading {
     entries: Vec<Entry>,
     bytes: usize,
@@ -390,7 +390,7 @@ impl Reading {
         self.bytes >= self.max_bytes
     }
 
-    /// Takes an entry unless it is one too many: the first always fits. Says whether it was taken.
+    /// Adds an entry if it fits the byte limit; the first entry always fits. Returns true if it was added.
     fn take(&mut self, entry: Entry) -> bool {
         let bytes = size(&entry);
         if !self.entries.is_empty() && self.bytes + bytes > self.max_bytes {

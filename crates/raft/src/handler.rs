@@ -1,4 +1,4 @@
-//! Answers peers' calls: finds the replica, hands the call to openraft, and bounds what is in work.
+//! Handles calls from peers: finds the replica, passes the call to openraft, and limits concurrent work.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
 
-/// Interval at which held-back entries check whether the store takes more.
+/// Interval at which a delayed append checks whether the store's write pressure has dropped.
 const STORE_LOOK: Duration = Duration::from_millis(10);
-/// Time after which a heartbeat is answered without waiting for syncs that it does not depend on: most need no such
-/// care, and a leader expects its answer within 300 ms.
+/// Time after which a heartbeat stops waiting for unrelated syncs. Most heartbeats are answered sooner, and a leader
+/// expects the answer within 300 ms.
 const SYNC_SOON: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
@@ -33,7 +33,7 @@ impl PeerHandler for Handler {
     fn handle(&self, call: PeerCall) -> PeerFuture {
         let shared = self.0.clone();
         Box::pin(async move {
-            // What this node holds cannot be relied on: it is as good as not there.
+            // This node's data cannot be trusted, so it rejects all calls.
             if shared.is_damaged() {
                 return Err(PeerError::Refused("the store of this node is damaged".into()));
             }
@@ -77,14 +77,14 @@ impl Replica {
         let held_by_all = request.held_by_all;
         let request = wire::append_from_wire(request)?;
         let response = if request.entries.is_empty() {
-            // Heartbeats are small and must come through, or a busy group would lose its leader.
+            // Heartbeats bypass the limits below, or a busy group would lose its leader.
             self.append_nothing(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
             self.store_takes_more(self.node.options.append_timeout).await?;
             self.raft.append_entries(request).await.map_err(stopped)?
         };
-        // Who is refused leads nobody here, and must not keep this replica from electing another.
+        // A sender with an outdated vote is not the leader, and must not delay this replica's next election.
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.heard.leader();
             self.log.note_held_by_all(held_by_all);
@@ -92,10 +92,10 @@ impl Replica {
         Ok(encode(wire::append_response_to_wire(response)))
     }
 
-    /// Answers a heartbeat, or news of a commit, once the vote and the entry that it names are durable.
+    /// Answers an append without entries (a heartbeat or commit update) once its vote and previous entry are durable.
     ///
-    /// openraft also waits for the entries that came after that one. On a slow disk the leader would then miss its
-    /// heartbeats' answers and step down.
+    /// openraft would also wait for later entries to be synced. On a slow disk the leader's heartbeats would then time
+    /// out and it would step down.
     async fn append_nothing(
         &self,
         request: AppendEntriesRequest<Raft>,
@@ -112,18 +112,18 @@ impl Replica {
         }
     }
 
-    /// Returns once this replica follows the leader of `named` and holds its log up to there durably; never if it does
-    /// not come to that.
+    /// Returns once this replica follows the leader of `named` and its log is durable up to that point. Otherwise never
+    /// returns.
     async fn follows_durably(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
-        // The core works in order: once it looks, it has heard the leader. By then the heartbeat may have its answer, and
-        // nobody waits here any more.
+        // The core handles requests in order, so it runs this check after the heartbeat. By then the heartbeat may have
+        // been answered and the receiver dropped.
         let (found, follows) = oneshot::channel();
         let look = move |state: &RaftState<Raft>| {
             let _ = found.send(*state.vote_ref() == vote);
         };
         let follows = self.raft.external_request(look).await.is_ok() && follows.await.unwrap_or(false);
-        // What is durable under a later leader says nothing of this one's log.
+        // Compare the vote too: entries made durable under a later leader may differ from this leader's.
         let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
         let mut durable = self.raft.watch_log_progress();
         if !follows || durable.wait_until(|durable| durable.as_ref().is_some_and(holds)).await.is_err() {
@@ -131,9 +131,9 @@ impl Replica {
         }
     }
 
-    /// Holds entries and parts of snapshots back while the store is behind: what is appended cannot be refused any more.
-    /// Heartbeats and votes pass meanwhile, so the leader stays. Gives up in time for the caller, which waits for
-    /// `caller_timeout`.
+    /// Delays entries and snapshot parts while the store is under write pressure, since they cannot be rejected once
+    /// appended. Heartbeats and votes still pass, so the leader is not deposed. Returns `Busy` before the caller's
+    /// `caller_timeout` expires.
     async fn store_takes_more(&self, caller_timeout: Duration) -> Result<(), PeerError> {
         let deadline = Instant::now() + caller_timeout / 2;
         while self.node.engine.pressure() >= 1.0 {
@@ -184,7 +184,7 @@ impl Replica {
                 Err(stopped(error))
             }
             Taken::Restart(reason) => {
-                tracing::warn!(group = call.group.0, from = call.from.0, reason, "dropped a snapshot under way");
+                tracing::warn!(group = call.group.0, from = call.from.0, reason, "aborted an incoming snapshot");
                 Ok(snapshot_response(Outcome::Restart(proto::RaftSnapshotRestart { reason: reason.into() })))
             }
             Taken::Complete(meta, snapshot) => {
@@ -195,7 +195,8 @@ impl Replica {
         }
     }
 
-    /// The vote of this replica, if it outranks the sender's: then the snapshot would be refused at its end.
+    /// Returns this replica's vote if it is higher than the sender's, in which case the finished snapshot would be
+    /// rejected.
     fn higher_vote(&self, vote: &Vote) -> Option<Vote> {
         let known = self.raft.server_metrics().borrow_watched().vote;
         (known > *vote).then_some(known)

@@ -1,13 +1,20 @@
-//! Where a group's log and the façade's own state lie, and what a stored entry looks like.
+//! Key layout and value encoding of a group's log and of this crate's own state.
 //!
-//! Log family, each key beginning with the group, big-endian:
-//! `'e' index:u64` an entry; `'v'` the vote; `'p'` the last purged position; `'c'` the last known committed position.
-//! State family: `group 0x00 'a'` the applied position; `group 0x00 'm'` the membership as applied; from `group 0x01` on
-//! the state machine's own, of which `group 0x06` is written by local writes too.
-//! Kinds that fall out of use keep their letter.
+//! Log family; each key begins with the group id, big-endian:
+//! - `'e' index:u64`: an entry
+//! - `'v'`: the vote
+//! - `'p'`: the last purged log id
+//! - `'c'`: the last known committed log id
 //!
-//! A stored value that fails its checksum is damage to the store. One that passes and still makes no sense was written
-//! like that, by a newer version or by a mistake.
+//! State family:
+//! - `group 0x00 'a'`: the applied log id
+//! - `group 0x00 'm'`: the applied membership
+//! - `group 0x01` and above: the state machine's keys; local writes also write `group 0x06`
+//!
+//! The letters of retired key kinds are not reused.
+//!
+//! A value with a wrong checksum means that the store is damaged. A value with a valid checksum that cannot be decoded
+//! was written that way, by a newer version or by a bug.
 
 use bytes::Bytes;
 use conclave_storage::{EngineError, KeyRange};
@@ -21,14 +28,14 @@ use crate::{LOCAL_CLASS, wire};
 const ENTRY: u8 = b'e';
 const ENTRY_KEY_BYTES: usize = 11;
 
-/// Above every class of state keys.
+/// A class byte greater than that of any state key.
 const NO_CLASS: u8 = 0xff;
 
 const KIND_BLANK: u8 = 0;
 const KIND_NORMAL: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
-/// Term, replica and kind before the payload.
+/// Size of an entry's header: term, replica id and kind.
 const ENTRY_HEAD_BYTES: usize = 17;
 const CHECKSUM_BYTES: usize = 4;
 
@@ -70,14 +77,14 @@ pub(crate) fn membership(group: GroupId) -> Vec<u8> {
     state_key(group, b'm')
 }
 
-/// Everything in the state family that belongs to a group. It ends before a class that is never used, and not with the
-/// next group's first key: an engine that replaces a range may take the range's end for a neighbour's pair.
+/// Returns the range of a group's keys in the state family. It ends at an unused class byte and not at the next group's
+/// first key, because an engine that replaces a range may treat the range's end as a key of the next group.
 pub fn state(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }
 }
 
-/// What local writes may change.
+/// Returns the key range that local writes may change.
 pub(crate) fn local_state(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low, LOCAL_CLASS], to: vec![high, low, LOCAL_CLASS + 1] }
@@ -93,7 +100,7 @@ fn state_key(group: GroupId, kind: u8) -> Vec<u8> {
     vec![high, low, 0x00, kind]
 }
 
-/// The checksum covers key and value, so an entry in another's place is found out too.
+/// Encodes an entry. The checksum covers key and value, so an entry stored under the wrong key is detected too.
 pub(crate) fn encode_entry(key: &[u8], entry: &Entry) -> Vec<u8> {
     let leader = entry.log_id.leader_id;
     let membership;
@@ -113,7 +120,7 @@ pub(crate) fn encode_entry(key: &[u8], entry: &Entry) -> Vec<u8> {
     seal(key, value)
 }
 
-/// Index of the entry at a key, if an entry can be there.
+/// Returns the log index in an entry's key, or `None` if the key has the wrong length.
 pub(crate) fn index_of(key: &[u8]) -> Option<u64> {
     let index = key.get(3..)?.try_into().ok()?;
     Some(u64::from_be_bytes(index))
@@ -204,7 +211,7 @@ fn checksum(key: &[u8], content: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(key), content)
 }
 
-/// The caller has checked the length.
+/// Reads a big-endian `u64` at `offset`. The caller has checked the length.
 fn number_at(value: &[u8], offset: usize) -> u64 {
     let mut number = [0; 8];
     number.copy_from_slice(&value[offset..offset + 8]);

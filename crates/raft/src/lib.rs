@@ -1,9 +1,10 @@
-//! The façade over openraft: groups that replicate opaque payloads over one engine a node.
+//! Wraps openraft: Raft groups that replicate opaque payloads and share one storage engine per node.
 //!
-//! Nobody else names openraft. This crate must not know rooms, shard maps or gRPC: payloads are bytes, peers are reached
-//! through the [`PeerTransport`] port, and what entries mean is the [`StateMachine`]'s affair.
+//! No other crate depends on openraft directly. This crate must not know rooms, shard maps or gRPC: payloads are bytes,
+//! peers are reached through the [`PeerTransport`] trait, and the [`StateMachine`] interprets the entries.
 //!
-//! Start with [`group`] (what a caller can do), [`state_machine`] (what a group drives) and [`log_writer`] (durability).
+//! Start with [`group`] (the caller's API), [`state_machine`] (the trait that applies entries) and [`log_writer`]
+//! (durability).
 
 pub mod group;
 pub mod limits;

@@ -1,26 +1,28 @@
-//! Bounds of this crate, with their reasons.
+//! Size and concurrency limits of this crate, with their reasons.
 
-/// Most bytes of entries in one append: gRPC receivers refuse more than 4 MiB by default, and one frame must not hold the
-/// stream for long. An append carries at least one entry, however large.
+/// Maximum bytes of entries in one append. gRPC receivers reject more than 4 MiB by default, and one frame must not
+/// block the stream for long. An append carries at least one entry, however large.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Most bytes and requests of one batch of the log writer: what one sync is shared by, and how long one write may block.
+/// Maximum bytes and requests in one batch of the log writer. Limits how much shares one sync and how long one write
+/// blocks.
 pub const MAX_WRITE_BATCH_BYTES: usize = 1 << 20;
 pub const MAX_WRITE_BATCH_REQUESTS: usize = 1_024;
-/// Most entries that one apply batch holds: bounds its memory and how late the first of them is answered.
+/// Maximum number of entries in one apply batch. Limits its memory and the latency of its first entry.
 pub const MAX_APPLY_ENTRIES: usize = 256;
-/// Most bytes of one part of a snapshot: small beside what a lane buffers.
+/// Maximum size of one snapshot part. Small compared with the transport's buffers.
 pub const MAX_SNAPSHOT_PART_BYTES: usize = 256 << 10;
-/// Most bytes of log that one step of a scrub reads: what a replica's other work waits for.
+/// Maximum bytes of log read in one scrub step, during which the replica's other background work waits.
 pub const MAX_SCRUB_BYTES: usize = 256 << 10;
-/// Log entries that a purge deletes one by one; more are deleted as one range.
+/// Maximum number of log entries that a purge deletes individually. More are deleted with one range delete.
 pub const MAX_POINT_DELETES: u64 = 4_096;
-/// Log writes that wait for the writer; a group that finds the queue full waits.
+/// Capacity of the log writer's queue. A group waits while the queue is full.
 pub const MAX_QUEUED_LOG_WRITES: usize = 4_096;
-/// Written batches that wait for one sync; the writer waits when a sync takes that long.
+/// Maximum number of written batches waiting for a sync. At this limit the log writer waits.
 pub const MAX_UNSYNCED_BATCHES: usize = 1_024;
-/// Most bytes of payloads of one apply batch, unless one entry alone is larger.
+/// Maximum payload bytes in one apply batch, unless a single entry is larger.
 pub const MAX_APPLY_BYTES: usize = 4 << 20;
-/// Snapshots that a node sends at once: each pins old data and competes with appends.
+/// Maximum number of snapshots that a node sends at once. Each pins old data and competes with appends.
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
-/// Appends that one group works on at once; more are answered as busy, so that a slow group holds up no other.
+/// Maximum number of concurrent appends per group. More are rejected as busy, so that a slow group does not block
+/// others.
 pub const MAX_APPENDS_IN_WORK: usize = 64;

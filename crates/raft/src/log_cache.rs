@@ -1,8 +1,8 @@
-//! The newest entries of each group's log, in memory, so that replication and apply rarely read the engine.
+//! Caches the newest entries of each group's log, so that replication and apply rarely read the engine.
 //!
-//! Entries that are not written yet are always held: until then they are nowhere else. Beyond those, all groups of a
-//! node share one budget. A group gives up its oldest entries when the node is over half of it and the group over its
-//! even share; so one busy group may use most of the budget, and a quiet one can never crowd it out for good.
+//! Entries that are not yet written are never evicted, because they exist nowhere else. Otherwise all groups of a node
+//! share one budget. A group evicts its oldest entries when the node uses over half of the budget and the group exceeds
+//! its even share. So one busy group may use most of the budget, and an idle group cannot displace it permanently.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::types::{Entry, EntryPayload};
 
-/// Bytes an entry takes beside its payload, about.
+/// Approximate memory used by an entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
-/// What all caches of a node share.
+/// Memory budget shared by all log caches of a node.
 #[derive(Debug)]
 pub(crate) struct CacheBudget {
     limit_bytes: usize,
@@ -35,7 +35,7 @@ impl CacheBudget {
     }
 }
 
-/// A gapless run of one group's newest entries.
+/// Cache of one group's newest entries, with consecutive indexes.
 #[derive(Debug)]
 pub(crate) struct LogCache {
     entries: VecDeque<Entry>,
@@ -54,7 +54,7 @@ impl LogCache {
         self.entries.front().map(|entry| entry.log_id.index)
     }
 
-    /// Adds the next entry. One that does not follow the newest begins a new run.
+    /// Appends an entry. Clears the cache first if the entry's index is not the next one.
     pub(crate) fn push(&mut self, entry: Entry) {
         let follows = self.entries.back().is_none_or(|last| last.log_id.index + 1 == entry.log_id.index);
         if !follows {
@@ -66,7 +66,7 @@ impl LogCache {
         self.entries.push_back(entry);
     }
 
-    /// Copies entries from `from` up to `to` (exclusive) while `take` agrees, if the first of them is held.
+    /// Passes the entries in `from..to` to `take` until it returns false. Does nothing if `from` is not cached.
     pub(crate) fn copy(&self, from: u64, to: u64, mut take: impl FnMut(&Entry) -> bool) {
         let Some(offset) = self.first().and_then(|first| from.checked_sub(first)) else { return };
         let Ok(offset) = usize::try_from(offset) else { return };
@@ -119,7 +119,7 @@ impl Drop for LogCache {
     }
 }
 
-/// Bytes an entry counts for, in memory and against the bounds of an append.
+/// Returns the size of an entry, as counted against the cache budget and the append size limit.
 pub(crate) fn size(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(payload) => ENTRY_OVERHEAD_BYTES + payload.bytes.len(),

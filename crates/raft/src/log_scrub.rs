@@ -1,8 +1,8 @@
-//! The entries that lay in a log when its replica was opened, read once from end to end.
+//! Scrubs the log: after startup, reads and verifies all existing entries once.
 //!
-//! Nobody reads an old entry before a follower asks for it, and then it is too late to learn that it is damaged. So every
-//! kept entry is read soon after the start, a little at a time and one group of a node after the other. What is read also
-//! tells how many bytes the log holds, which a bound on them must know.
+//! An old entry is otherwise read only when a follower needs it, which is too late to discover corruption. So all
+//! retained entries are read soon after startup, in small steps and one group at a time. The scrub also measures the
+//! log's size, which the byte limit on the log needs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::limits::MAX_SCRUB_BYTES;
 use crate::milestones::Milestones;
 use crate::pace::time_for;
 
-/// How long a log waits before it asks again whether another's turn is over.
+/// Interval at which a waiting scrub checks whether another group's scrub has finished.
 const TURN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Reads one log, in steps that its replica's keeper takes when they are due.
+/// Scrubs one log, in steps that the replica's background task runs when they are due.
 pub(crate) struct LogScrub {
     log: Arc<GroupLog>,
     bytes_per_second: u64,
@@ -40,12 +40,12 @@ impl LogScrub {
         self.done
     }
 
-    /// Returns when the next step is due. May be dropped.
+    /// Waits until the next step is due. Cancel-safe.
     pub(crate) async fn due(&self) {
         sleep_until(self.next_step).await;
     }
 
-    /// Reads a little, or waits for its turn. Damage is reported; after an error nothing more is read.
+    /// Scrubs the next chunk, unless another group is scrubbing. Reports damage to the store. An error ends the scrub.
     pub(crate) fn step(&mut self) -> Result<(), EngineError> {
         if self.permit.is_none() {
             self.permit = self.turn.clone().try_acquire_owned().ok();
@@ -64,7 +64,7 @@ impl LogScrub {
     }
 }
 
-/// How far the reading of one log has come. The log may be cut at both ends meanwhile.
+/// Progress of one log's scrub. The log may be truncated or purged during the scrub.
 #[derive(Debug)]
 pub(crate) struct Scrubbing {
     rest: Range<u64>,
@@ -76,7 +76,7 @@ impl Scrubbing {
         Scrubbing { rest: entries, milestones: Milestones::default() }
     }
 
-    /// What is still to be read.
+    /// Returns the indexes that remain to be read.
     pub(crate) fn rest(&self) -> Range<u64> {
         self.rest.clone()
     }
@@ -85,8 +85,8 @@ impl Scrubbing {
         self.rest.is_empty()
     }
 
-    /// Takes what was read from `from` on, which ended where it was full or found no further entry. Returns the index of
-    /// an entry that is missing.
+    /// Records the sizes of the entries read from `from` on, by a read that stopped at `max_bytes` or at an absent
+    /// entry. Returns the index of a missing entry, if any.
     pub(crate) fn add(&mut self, from: u64, sizes: &[u64], max_bytes: usize) -> Option<u64> {
         for (index, bytes) in (from..).zip(sizes) {
             if self.rest.contains(&index) {
@@ -99,14 +99,14 @@ impl Scrubbing {
         (!is_full && self.rest.start == came_to && !self.is_done()).then_some(came_to)
     }
 
-    /// The log ends before `from` now.
+    /// Records that the entries from `from` on were truncated.
     pub(crate) fn truncate(&mut self, from: u64) {
         self.rest.end = self.rest.end.min(from);
         self.rest.start = self.rest.start.min(self.rest.end);
         self.milestones.truncate(from);
     }
 
-    /// The log begins at `to` now.
+    /// Records that the entries before `to` were purged.
     pub(crate) fn forget_to(&mut self, to: u64) {
         self.rest.start = self.rest.start.max(to);
         self.milestones.forget_to(to);

@@ -73,18 +73,18 @@ impl RaftLogReader<Raft> for LogStore {
         Ok(self.0.vote())
     }
 
-    /// One append's worth: openraft bounds its entries, this bounds its bytes. What was purged meanwhile gives none, never
-    /// later ones: they would not follow what the peer has.
+    /// Reads the entries for one append, limited in bytes (openraft limits their number). Returns no entries if `start`
+    /// was purged, because later ones would leave a gap in the peer's log.
     ///
-    /// openraft's contract wants an entry at least. Given none, the pinned release warns and asks again after 10 ms; an
-    /// error would stop the replica. To be checked with each upgrade.
+    /// openraft's contract asks for at least one entry. On an empty result the pinned release warns and retries after
+    /// 10 ms, whereas an error would stop the replica. Recheck this with each upgrade.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.0.read(start, end, MAX_APPEND_BYTES).map_err(io::Error::other)?;
         let follows = entries.first().is_some_and(|first| first.log_id.index == start);
         Ok(if follows { entries } else { Vec::new() })
     }
 
-    /// What apply reads. Piece by piece: a replica that restarts may have a whole log to apply.
+    /// Streams entries for apply, one batch at a time, because a restarted replica may have its whole log to apply.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -103,7 +103,7 @@ impl RaftLogReader<Raft> for LogStore {
                 }
                 match log.read_for_apply(next, to) {
                     Ok(entries) => {
-                        // The log ends before the range does.
+                        // An empty batch means that the log ends before the range does.
                         next = entries.last().map_or(to, |last| last.log_id.index + 1);
                         piece = entries.into_iter();
                     }
@@ -117,7 +117,7 @@ impl RaftLogReader<Raft> for LogStore {
     }
 }
 
-/// A range as first index and the index after the last.
+/// Converts a range to its first index and the index after its last.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(index) => *index,

@@ -1,11 +1,11 @@
-//! Durability: one queue of log writes for all groups, written in order, synced together.
+//! Makes the Raft logs durable: one write queue for all groups, with group commit.
 //!
-//! Two step functions share the work. The writer takes what is queued, writes it as one batch without a sync, and marks
-//! it as written: apply may follow. The syncer syncs whenever anything is written that was not, and only then
-//! acknowledges it. What is written during one sync shares the next, so no timer is needed to gather batches.
+//! Two step functions share the work. The writer writes the queued requests as one batch without a sync and marks them
+//! as written, after which they may be applied. The syncer syncs whenever there are unsynced writes, and only then
+//! acknowledges them. Writes made during one sync share the next, so batching needs no timer.
 //!
-//! Invariants: requests are written in the order they were queued; nothing is acknowledged that was not written before
-//! a sync that succeeded; after an engine error nothing is acknowledged at all.
+//! Invariants: requests are written in queue order; a write is acknowledged only after a later sync succeeded; after an
+//! engine error nothing is acknowledged.
 
 use std::sync::Arc;
 
@@ -17,23 +17,24 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::limits::{MAX_QUEUED_LOG_WRITES, MAX_UNSYNCED_BATCHES, MAX_WRITE_BATCH_BYTES, MAX_WRITE_BATCH_REQUESTS};
 use crate::types::Raft;
 
-/// What one step did.
+/// Result of one step of the log writer or syncer.
 #[derive(Debug)]
 pub enum Step {
     /// There was work, and it is done: step again.
     Done,
-    /// Nobody can bring more work: stop stepping.
+    /// The queue is closed: stop calling `step`.
     Closed,
     /// The engine failed. What is on disk is unknown: abort the process. Nothing of this step was acknowledged.
     Fatal(EngineError),
 }
 
-/// Writes what groups queue. Owns no thread: its owner steps it on one, a simulation as a task.
+/// Writes the log requests that groups queue. Has no thread of its own: the owner calls `step` on a thread, or in a
+/// task in simulation.
 pub struct LogWriter {
     engine: Arc<dyn Engine>,
     requests: mpsc::Receiver<Request>,
     written: mpsc::Sender<Vec<Acknowledge>>,
-    /// Once the engine failed, every further step says so.
+    /// The engine's error, if it failed. Every later step returns it.
     failed: Option<EngineError>,
 }
 
@@ -41,12 +42,12 @@ pub struct LogWriter {
 pub struct LogSyncer {
     engine: Arc<dyn Engine>,
     written: mpsc::Receiver<Vec<Acknowledge>>,
-    /// Who waits for the next sync.
+    /// Acknowledgements waiting for the next sync.
     gathered: Vec<Acknowledge>,
     failed: Option<EngineError>,
 }
 
-/// The groups' end of the queue.
+/// The sending side of the log writer's queue, used by the groups.
 #[derive(Clone)]
 pub(crate) struct LogQueue {
     requests: mpsc::Sender<Request>,
@@ -61,11 +62,11 @@ enum Request {
 /// Writes of one group that belong together.
 pub(crate) struct LogWrite {
     pub(crate) batch: WriteBatch,
-    /// Where the group's log ends once this is written, and who is told.
+    /// A channel to notify after the write, and the group's new log end to send on it.
     pub(crate) log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
-    /// Who waits for the sync. Without it this alone causes none.
+    /// Acknowledgement to send after the sync. If `None`, this write does not trigger a sync.
     pub(crate) acknowledge: Option<Acknowledge>,
-    /// Holds a vote. Written like the rest; crash points tell it apart.
+    /// True if the batch contains a vote. Only used to select the crash point.
     pub(crate) is_vote: bool,
 }
 
@@ -154,7 +155,7 @@ impl LogSyncer {
         if self.gather().await { self.sync() } else { Step::Closed }
     }
 
-    /// Waits until something is written that is not synced; false if nothing ever will be. May be dropped at an await.
+    /// Waits until there are unsynced writes. Returns false if the writer has stopped. Cancel-safe.
     pub async fn gather(&mut self) -> bool {
         if self.gathered.is_empty() && self.failed.is_none() {
             let Some(batch) = self.written.recv().await else { return false };
@@ -163,7 +164,8 @@ impl LogSyncer {
         true
     }
 
-    /// The part of a step that blocks: syncs what was written until now. A simulated disk lets time pass before it.
+    /// The blocking part of a step: syncs all writes so far. Separate so that a simulation can add disk latency before
+    /// it.
     pub fn sync(&mut self) -> Step {
         if let Some(error) = &self.failed {
             return Step::Fatal(error.clone());
@@ -188,7 +190,7 @@ impl Acknowledge {
         match self {
             Acknowledge::Append(callback) => callback.io_completed(Ok(())),
             Acknowledge::Waiting(waiting) => {
-                // Whoever waited has stopped; what it wrote is durable all the same.
+                // The waiter may have stopped; its write is durable regardless.
                 let _ = waiting.send(());
             }
         }
@@ -227,7 +229,7 @@ impl LogQueue {
         let _ = self.requests.send(Request::Failed(error)).await;
     }
 
-    /// Returns once nothing that is queued will be written any more.
+    /// Returns once the log writer has stopped.
     pub(crate) async fn closed(&self) {
         self.requests.closed().await;
     }

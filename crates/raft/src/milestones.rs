@@ -1,11 +1,11 @@
-//! Where the bytes of a log lie, roughly: by this a purge finds how far to go.
+//! Tracks approximate byte offsets within a log, so that a purge can keep a given number of bytes.
 
 use std::collections::VecDeque;
 
-/// Bytes of log between two remembered positions.
+/// Bytes of log between two milestones (recorded offsets).
 const MILESTONE_BYTES: u64 = 1 << 20;
 
-/// Bytes of a run of entries, and (index, bytes before it) now and then.
+/// Total bytes of consecutive log entries, with periodic milestones of the form (index, bytes before that index).
 #[derive(Debug, Default)]
 pub(crate) struct Milestones {
     bytes: u64,
@@ -21,19 +21,19 @@ impl Milestones {
         self.bytes += bytes;
     }
 
-    /// Forgets the entries from `from` on; their bytes stay counted up to a milestone.
+    /// Removes the entries from `from` on. The byte count is accurate only to the nearest milestone.
     pub(crate) fn truncate(&mut self, from: u64) {
         while let Some((_, before)) = self.positions.pop_back_if(|(index, _)| *index >= from) {
             self.bytes = before;
         }
     }
 
-    /// Forgets the entries before `to`; their bytes stay counted up to a milestone.
+    /// Removes the entries before `to`. The byte count is accurate only to the nearest milestone.
     pub(crate) fn forget_to(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }
 
-    /// Puts the entries of an older run before these.
+    /// Prepends the milestones of the entries that precede these.
     pub(crate) fn prepend(&mut self, mut older: Milestones) {
         for (_, before) in &mut self.positions {
             *before += older.bytes;
@@ -48,7 +48,7 @@ impl Milestones {
         self.bytes - self.positions.front().map_or(self.bytes, |(_, before)| *before)
     }
 
-    /// The oldest index that must stay so that about `keep_bytes` stay; none while there are fewer.
+    /// Returns the oldest index to keep in order to retain about `keep_bytes`, or `None` if the log is smaller.
     pub(crate) fn keep_from(&self, keep_bytes: u64) -> Option<u64> {
         let too_old = |(_, before): &&(u64, u64)| self.bytes - before > keep_bytes;
         self.positions.iter().take_while(too_old).last().map(|(index, _)| *index)

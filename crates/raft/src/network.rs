@@ -1,8 +1,8 @@
-//! openraft's calls to peers, over the [`PeerTransport`](crate::PeerTransport) port.
+//! Implements openraft's network traits on top of [`PeerTransport`](crate::PeerTransport).
 //!
-//! Every call has a deadline of its own; openraft does not cut hung ones. Appends to one follower go one after the
-//! other: while one is under way the next gathers what was proposed meanwhile. Commits are announced late and
-//! together ([`commit_notice`]).
+//! Every call has its own deadline, because openraft does not cancel hung calls. Appends to one follower are
+//! sequential: entries proposed while one is in flight form the next. Commit index updates are delayed and batched
+//! ([`commit_notice`]).
 
 use std::fmt;
 use std::future::Future;
@@ -36,7 +36,7 @@ use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{Lane, PeerAddress, PeerCall, PeerError};
 
-/// Makes the clients of one replica.
+/// Creates one replica's clients for its peers.
 pub(crate) struct Peers {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
@@ -53,7 +53,7 @@ pub(crate) struct Peer {
     appends: Appends,
 }
 
-/// What the appends of a client carry.
+/// The kind of appends that a peer client sends.
 #[derive(Clone, Copy)]
 enum Appends {
     Entries,
@@ -85,7 +85,7 @@ impl RaftNetworkFactory<Raft> for Peers {
     }
 }
 
-/// Why a call failed, before openraft's words for it.
+/// Error of a peer call, before conversion to openraft's error types.
 #[derive(Debug)]
 enum CallError {
     Peer(PeerError),
@@ -115,14 +115,14 @@ impl Peer {
         body: impl Message,
         deadline: Duration,
     ) -> Result<A, CallError> {
-        // Nobody may vote for what this node holds, or append it.
+        // A node with a damaged store must not request votes or replicate its log.
         if self.node.is_damaged() {
             return Err(CallError::Peer(PeerError::Refused("the store of this node is damaged".into())));
         }
         let body = Bytes::from(body.encode_to_vec());
         let call = PeerCall { group: self.log.group, to: self.to, from: self.from, kind, body };
         let answer = self.node.transport.call(self.address.clone(), lane, call, deadline);
-        // The transport keeps the deadline; this is for one that does not.
+        // The transport should enforce the deadline. This timeout is a safeguard in case it does not.
         let answer = match tokio::time::timeout(deadline, answer).await {
             Ok(answer) => answer.map_err(CallError::Peer)?,
             Err(_) => return Err(CallError::Peer(PeerError::Timeout(deadline))),
@@ -135,7 +135,7 @@ impl Peer {
             CallError::Peer(PeerError::Timeout(timeout)) => {
                 RPCError::Timeout(Timeout { action, id: self.from.0, target: self.to.0, timeout })
             }
-            // Backs off: the peer is gone, starting, or knows better than to listen.
+            // `Unreachable` makes openraft back off: the peer is down, starting, or rejects this node.
             CallError::Peer(PeerError::Unreachable(_) | PeerError::Refused(_)) | CallError::Answer(_) => {
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
@@ -161,7 +161,7 @@ impl Peer {
                 Some(_) => self.node.options.snapshot_timeout,
                 None => self.node.options.snapshot_part_timeout,
             };
-            // The first part asks whether the peer takes any: while it is busy that is often in vain.
+            // Do not rate-limit the first part: a busy peer often rejects it, which would waste the budget.
             if part.sequence > 0 {
                 self.node.snapshot_pace.take(part.pairs.len()).await;
             }
@@ -208,7 +208,7 @@ impl RaftNetworkV2<Raft> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
         let (lane, deadline) = match self.appends {
-            // A heartbeat's time to live is one interval, and openraft cuts it there.
+            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels it.
             Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
             Appends::Entries => (Lane::Data, self.node.options.append_timeout),
         };
@@ -241,7 +241,8 @@ impl RaftNetworkV2<Raft> for Peer {
         self.ask_vote(kind::VOTE, request, option).await
     }
 
-    /// An unreachable peer is an error, never a grant: else an isolated replica would elect itself in vain for ever.
+    /// An unreachable peer is an error, never a granted vote. Otherwise an isolated replica would start futile
+    /// elections forever.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Raft>,
@@ -293,7 +294,7 @@ impl Peer {
     }
 }
 
-/// Numbers a node's transfers, so that a receiver tells them apart.
+/// Numbers a node's snapshot transfers, so that a receiver can distinguish them.
 #[derive(Debug, Default)]
 pub(crate) struct TransferNumbers(AtomicU64);
 

@@ -28,7 +28,7 @@ use crate::snapshot::incoming::Incoming;
 use crate::types::Raft;
 use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport, RaftOptions, StateMachine};
 
-/// Why a replica could not be opened.
+/// Error from opening a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The group is open, or has not stopped yet.
@@ -47,10 +47,10 @@ pub struct RaftNode {
     shared: Arc<Shared>,
 }
 
-/// What groups, their peers and the handler have in common.
+/// State shared by a node's groups, their peer clients and the call handler.
 pub(crate) struct Shared {
     pub(crate) options: RaftOptions,
-    /// What the groups' turns are counted from.
+    /// Start time of the node, from which the groups' heartbeat schedules are offset.
     began: Instant,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
@@ -67,7 +67,7 @@ pub(crate) struct Shared {
 }
 
 impl RaftNode {
-    /// The node, and the two step functions its owner must drive for as long as a group is open.
+    /// Creates the node with its log writer and syncer. The owner must keep stepping both while any group is open.
     pub fn new(
         options: RaftOptions,
         engine: Arc<dyn Engine>,
@@ -152,7 +152,7 @@ impl RaftNode {
             handing_over: AtomicBool::new(false),
             running: Mutex::new(Some(Running { keeper, stop_keeper, applier_gone: gone })),
         });
-        // Known before it runs: the first answer to its first call may come at once.
+        // Register the replica before it runs, because a peer may respond to its first call immediately.
         place.fill(replica.clone());
         replica.raft.run();
         Ok(Group(replica))
@@ -169,7 +169,7 @@ impl Shared {
         self.groups.write().remove(&group);
     }
 
-    /// Nothing of the store may be relied on any more.
+    /// True if the store is damaged and none of its data can be trusted.
     pub(crate) fn is_damaged(&self) -> bool {
         self.engine.damage().reported().is_some()
     }
@@ -179,7 +179,7 @@ impl Shared {
     }
 }
 
-/// A group's place in the registry, given back unless it is filled.
+/// Reserves a group's entry in the registry. Dropping it before `fill` releases the entry.
 struct Place<'a> {
     shared: &'a Shared,
     group: GroupId,

@@ -1,4 +1,4 @@
-//! What the groups of one node are tuned with.
+//! Tuning options for the Raft groups of one node.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use conclave_faults::{Bug, planted};
 use conclave_types::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Hosts act on their own copy of the cluster table, so followers of the metadata group apply soon.
+/// Commit delay of the metadata group. Short, because hosts act on their own replica's copy of the cluster table.
 const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
 
 /// Settings every group of a node shares. Timeouts must agree across a cluster within a small factor.
 #[derive(Debug, Clone)]
 pub struct RaftOptions {
-    /// How often a leader tells followers that it lives. Default 300 ms.
+    /// Interval between a leader's heartbeats. Default 300 ms.
     pub heartbeat_interval: Duration,
     /// A follower that heard an append less than this ago gets no heartbeat. Default 200 ms; zero sends always.
     pub heartbeat_min_interval: Duration,
@@ -20,38 +20,41 @@ pub struct RaftOptions {
     /// before it stands for election. Default 600 ms to 900 ms: a dead leader is replaced in 1.5 to 1.8 s.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
-    /// Longest time until a leader tells its followers of a commit. Default 100 ms, in which most items are consumed.
+    /// Maximum delay before a leader announces a commit to its followers. Default 100 ms, within which most queue items
+    /// are consumed.
     pub commit_delay: Duration,
-    /// Most entries of one append; its bytes are bounded by [`crate::limits::MAX_APPEND_BYTES`]. Default 256.
+    /// Maximum number of entries in one append; [`crate::limits::MAX_APPEND_BYTES`] limits its size. Default 256.
     pub max_payload_entries: u64,
-    /// Most requests that wait for one group's core; more proposals are refused as overloaded. Default 4,096.
+    /// Maximum number of requests queued for one group's openraft core. Further proposals are rejected as overloaded.
+    /// Default 4,096.
     pub core_queue: u64,
-    /// Most commands that wait for one group's state machine. Default 64.
+    /// Maximum number of commands queued for one group's state machine. Default 64.
     pub apply_queue: u64,
-    /// Log of one group since its last compaction that starts the next one. Default 512 KiB or 50,000 entries.
+    /// Growth of a group's log that triggers the next log compaction. Default 512 KiB or 50,000 entries.
     ///
-    /// So little, because what every replica holds is deleted then, and what is deleted before a store's memory is full
-    /// never becomes a file.
+    /// The default is small because compaction purges fully replicated entries, and entries deleted while still in the
+    /// memtable are never flushed to SST files.
     pub compact_after_bytes: u64,
     pub compact_after_entries: u64,
-    /// Log kept below a compaction while a replica lacks it, whichever is less. Default 64 MiB or 10,000 entries.
+    /// Maximum amount of compacted log retained for a lagging replica. Default 64 MiB or 10,000 entries, whichever is
+    /// less.
     pub keep_log_bytes: u64,
     pub keep_log_entries: u64,
     /// A learner this many entries behind counts as caught up. Default 500.
     pub caught_up_entries: u64,
-    /// Entries that all groups of this node keep in memory for replication and apply. Default 64 MiB.
+    /// Size of the log entry cache shared by this node's groups, for replication and apply. Default 64 MiB.
     pub log_cache_bytes: usize,
-    /// How long sending one whole snapshot may take. Default 10 minutes.
+    /// Timeout for sending one whole snapshot. Default 10 minutes.
     pub snapshot_timeout: Duration,
-    /// Most bytes of snapshots that this node sends in a second, all groups together. Default 32 MiB.
+    /// Rate limit for sending snapshots, across all groups of this node. Default 32 MiB per second.
     pub snapshot_bytes_per_second: u64,
-    /// Most bytes of kept log that are read in a second after a start, to find damage. Default 32 MiB.
+    /// Rate limit for reading the retained log after startup to detect corruption. Default 32 MiB per second.
     pub scrub_bytes_per_second: u64,
-    /// How long one call to a peer may take before it counts as lost: appends, and parts of a snapshot. Default 3 s and
-    /// 15 s. Votes and heartbeats get the election timeout.
+    /// Timeouts of one append and of one snapshot part. Default 3 s and 15 s. Votes and heartbeats use the election
+    /// timeout.
     pub append_timeout: Duration,
     pub snapshot_part_timeout: Duration,
-    /// How long a leadership transfer may take before it counts as failed. Default 2 s.
+    /// Timeout of a leadership transfer. Default 2 s.
     pub transfer_timeout: Duration,
 }
 
@@ -115,7 +118,7 @@ impl RaftOptions {
         if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
     }
 
-    /// These settings in openraft's terms, with what is the same everywhere.
+    /// Converts these options to an openraft config, adding the fixed settings.
     pub(crate) fn openraft(&self, group: GroupId) -> Result<Config, ConfigError> {
         let election_timeout_max = millis(self.election_timeout_max);
         Config {
@@ -128,17 +131,17 @@ impl RaftOptions {
             api_channel_size: Some(self.core_queue),
             notification_channel_size: Some(self.core_queue),
             state_machine_channel_size: Some(self.apply_queue),
-            // The keeper decides by bytes and entries when there is one, and what goes after it.
+            // The replica's background task triggers snapshots and purges itself, by log bytes and entries.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: self.caught_up_entries,
             install_snapshot_timeout: millis(self.snapshot_timeout),
             enable_pre_vote: Some(true),
-            // State is applied without a sync: a leader that came back inside its own lease could serve reads from
-            // before what it had acknowledged. A restarted replica always begins as a follower.
+            // A restarted replica always begins as a follower. State is applied without a sync, so a leader that
+            // restarted within its own lease could serve reads that miss acknowledged writes.
             enable_leader_restore: Some(planted(Bug::RestoreLeadership)),
-            // Where a leader lost its majority but still reaches some, its heartbeats would keep them from electing
-            // another. It is silent every other such interval.
+            // A leader that lost its quorum but still reaches some followers would block their election with its
+            // heartbeats. So it stays silent during every other interval of this length.
             quorum_loss_probe_interval: Some(2 * election_timeout_max + 500),
             ..Config::default()
         }

@@ -1,15 +1,15 @@
-//! Spreads bytes over time, so that a transfer leaves room for what must be quick.
+//! Rate-limits bulk transfers, to leave bandwidth for latency-sensitive traffic.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// A bound on the bytes of a second that several transfers share.
+/// A limit on bytes per second, shared by several transfers.
 #[derive(Debug)]
 pub(crate) struct Pace {
     bytes_per_second: u64,
-    /// When the bytes let through so far have had their time.
+    /// Earliest time at which the next bytes may be sent.
     free_at: Mutex<Instant>,
 }
 
@@ -18,7 +18,7 @@ impl Pace {
         Pace { bytes_per_second, free_at: Mutex::new(Instant::now()) }
     }
 
-    /// Returns when it is these bytes' turn.
+    /// Waits until the rate limit allows sending `bytes`.
     pub(crate) async fn take(&self, bytes: usize) {
         let turn = {
             let mut free_at = self.free_at.lock();
@@ -30,7 +30,7 @@ impl Pace {
     }
 }
 
-/// How long so many bytes take.
+/// Returns the time that `bytes` take at the given rate.
 pub(crate) fn time_for(bytes: usize, bytes_per_second: u64) -> Duration {
     Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64)
 }
@@ -49,7 +49,7 @@ mod tests {
             }
         };
         tokio::join!(transfer(), transfer());
-        // The last of twenty begins when nineteen have had their time.
+        // The last of the twenty chunks starts after nineteen have taken 100 ms each.
         assert!(begun.elapsed().abs_diff(Duration::from_millis(1_900)) < Duration::from_millis(20));
     }
 }

@@ -1,7 +1,7 @@
-//! The peer port: how a replica calls a replica of its group on another node.
+//! Traits through which a replica calls a replica of its group on another node.
 //!
-//! Calls are requests with one answer, addressed by (group, replica). Frames to one node share a few long-lived streams;
-//! that is the transport's affair. Every call carries its own deadline because openraft does not cut hung calls.
+//! Each call is a request with one response, addressed by (group, replica). The transport multiplexes the calls to one
+//! node over a few long-lived streams. Every call carries its own deadline because openraft does not cancel hung calls.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,16 +10,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_types::{GroupId, NodeUuid, ReplicaId};
 
-/// Where a replica lives.
+/// Address of the node that holds a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PeerAddress {
-    /// None until the node is known by its uuid (while a cluster is being born).
+    /// `None` while the node's uuid is unknown, during cluster creation.
     pub node: Option<NodeUuid>,
     /// `host:port` of its internal listener.
     pub address: String,
 }
 
-/// Which streams a call travels on, so that bulk never delays what keeps leaders alive.
+/// Traffic class of a call. Each class has its own streams, so that bulk data never delays heartbeats and votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
     /// Votes, pre-votes, heartbeats, leadership transfer.
@@ -35,12 +35,12 @@ pub struct PeerCall {
     pub group: GroupId,
     pub to: ReplicaId,
     pub from: ReplicaId,
-    /// Which remote procedure, as this crate numbers them.
+    /// Number of the remote procedure, as defined by this crate.
     pub kind: u32,
     pub body: Bytes,
 }
 
-/// Why a call brought no answer. In every case the peer may or may not have acted.
+/// Error of a peer call. In every case the peer may or may not have executed the call.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum PeerError {
     #[error("peer unreachable: {0}")]

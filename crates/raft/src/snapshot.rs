@@ -1,9 +1,10 @@
-//! Snapshots: a group's whole state as key-value pairs, pinned where they are read and checked where they arrive.
+//! Raft snapshots: a group's whole state as key-value pairs, read from a pinned engine view and verified by the
+//! receiver.
 //!
-//! A snapshot is taken at the moment it is asked for: the state is on disk anyway, so compaction only notes how far it
-//! reaches. The applied position and the membership are pairs of the state like any other, so what is installed is
-//! consistent by itself. A receiver stages the parts as they come, each checked; once the whole is verified the staged
-//! state takes the place of the old in one step of the engine. Its memory holds one part.
+//! A snapshot is taken on demand. The state is on disk anyway, so log compaction only records the applied log id. The
+//! applied log id and the membership are ordinary pairs of the state, so a snapshot is self-consistent. The receiver
+//! checks and stages each part as it arrives, holding only one part in memory. Once the whole snapshot is verified, the
+//! engine atomically replaces the old state with it.
 
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
@@ -20,15 +21,15 @@ use crate::types::{SnapshotMeta, StoredMembership};
 /// Seed of the hash over all pairs; part of the wire format.
 const HASH_SEED: u64 = 0;
 
-/// The state a snapshot stands for.
+/// The data of a snapshot.
 pub enum SnapshotState {
-    /// This node's own, as it was.
+    /// A point-in-time view of this node's own state.
     Pinned { group: GroupId, view: Arc<dyn EngineView> },
-    /// A peer's, complete and verified.
+    /// State received from a peer, complete and verified.
     Staged(Box<dyn Staging>),
 }
 
-/// Applied position and membership, as a view shows them.
+/// Reads the group's applied log id and membership from `view`.
 pub(crate) fn meta_of(view: &dyn EngineView, group: GroupId) -> Result<SnapshotMeta, EngineError> {
     let key = keys::applied(group);
     let last_log_id = view.get(Family::State, &key)?.map(|value| keys::decode_log_id(&key, value)).transpose()?;
@@ -38,7 +39,7 @@ pub(crate) fn meta_of(view: &dyn EngineView, group: GroupId) -> Result<SnapshotM
 }
 
 impl SnapshotState {
-    /// This state, ready to take the place of the one that `group` has.
+    /// Returns this state staged, ready to replace the current state of `group`.
     pub(crate) fn staged(
         self,
         engine: &Arc<dyn Engine>,
@@ -51,7 +52,8 @@ impl SnapshotState {
         };
         let mut staging = engine.clone().stage(Family::State, keys::state(group))?;
         let (applied, membership) = (keys::applied(group), keys::membership(group));
-        // A state that was pinned before its membership was set lacks it. Both are first in the order of keys.
+        // Write both from `meta`, since a view pinned before the membership was set lacks it. These two keys sort
+        // first.
         if let Some(last) = &meta.last_log_id {
             staging.put(&applied, &keys::encode_log_id(&applied, last))?;
         }
@@ -66,7 +68,7 @@ impl SnapshotState {
     }
 }
 
-/// Why a snapshot cannot be what its sender meant.
+/// Error: the snapshot data cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
@@ -113,14 +115,14 @@ impl Iterator for Pairs {
     }
 }
 
-/// What the pairs of a snapshot say about themselves.
+/// Snapshot metadata found among the received key-value pairs.
 #[derive(Debug, Default)]
 struct Contained {
     meta: SnapshotMeta,
 }
 
 impl Contained {
-    /// Notes what the pair says, if it is one of the façade's own.
+    /// Records the pair's value if its key is the applied log id or the membership.
     fn note(&mut self, group: GroupId, key: &[u8], value: &Bytes) -> Result<(), Malformed> {
         if key == keys::applied(group) {
             self.meta.last_log_id = Some(keys::decode_log_id(key, value.clone()).map_err(|_| Malformed)?);

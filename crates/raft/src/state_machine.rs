@@ -1,4 +1,4 @@
-//! The state machine port: what a group drives with committed entries.
+//! The trait through which a group applies its committed entries.
 
 use std::any::Any;
 
@@ -11,14 +11,14 @@ pub struct Committed {
     /// Position in the group's log; positions that carry no payload (blank, membership) are left out.
     pub index: u64,
     pub payload: Bytes,
-    /// Somebody on this node waits for the reply; without a waiter the reply is dropped unseen.
+    /// True if a proposer on this node waits for the reply. Otherwise the reply is dropped.
     pub awaited: bool,
 }
 
-/// What applying an entry returns to the proposer on this node.
+/// The result of applying an entry, returned to the proposer on this node.
 pub type Reply = Box<dyn Any + Send>;
 
-/// Why a state machine cannot go on. The replica stops; the process keeps its other groups.
+/// Fatal error of a state machine. The replica stops, while the process's other groups keep running.
 #[derive(Debug, thiserror::Error)]
 pub enum StateMachineError {
     #[error(transparent)]
@@ -28,20 +28,20 @@ pub enum StateMachineError {
     Entry { index: u64, reason: String },
 }
 
-/// The class byte of what a replica may rearrange for itself: apply writes it too, but a local write may replace it by
-/// something else that means the same.
+/// Class byte of the state keys that a replica may rewrite without replication. Apply writes these keys too, and a
+/// local write may replace them with equivalent data.
 pub const LOCAL_CLASS: u8 = 0x06;
 
 /// Applies committed entries of one group. All its keys are in `Family::State` and begin with the group id, big-endian,
-/// followed by a class byte of 0x01 or above; class 0x00 is the façade's own (applied id, membership).
+/// followed by a class byte of 0x01 or above. Class 0x00 is reserved for this crate (applied log id, membership).
 pub trait StateMachine: Send + 'static {
     /// Applies entries in order, writing only through `writes`, which becomes readable after this call returns together
     /// with the applied id. Returns one reply for each entry. Must be deterministic; reads go to the engine.
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError>;
 
-    /// The writes of the last `apply` are readable: effects may run. Called before replies are handed out.
+    /// Called once the writes of the last `apply` are readable and before replies are sent. Side effects may run now.
     fn written(&mut self);
 
-    /// The state was replaced by a snapshot: everything derived from it is void.
+    /// Called after a snapshot replaced the state. Everything derived from the old state must be discarded.
     fn replaced(&mut self) -> Result<(), StateMachineError>;
 }

@@ -1,4 +1,4 @@
-//! openraft's own suite for storage, run over this crate's.
+//! Runs openraft's storage test suite against this crate's log store and state machine.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ struct Builder {
     log_cache_bytes: usize,
 }
 
-/// Steps the writer and the syncer of one store for as long as it lives.
+/// Runs the log writer and syncer of one store until dropped.
 struct Stepping(Vec<JoinHandle<()>>);
 
 impl Drop for Stepping {

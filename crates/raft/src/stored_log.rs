@@ -1,7 +1,7 @@
-//! What the engine holds of a group's log when a replica opens, and what must be true of it.
+//! Loads and checks a group's stored log when a replica opens.
 //!
-//! Everything is written in one order, and a crash keeps a beginning of it. So the ends of the log already show whether
-//! something is missing that cannot have been lost in a crash; what lies between them is read later, by the scrub.
+//! All writes are ordered, and a crash preserves a prefix of them. So the first and last entries are enough to detect
+//! losses that a crash cannot explain. The entries in between are checked later, by the scrub.
 
 use std::ops::Range;
 
@@ -50,7 +50,7 @@ impl StoredLog {
         }
     }
 
-    /// What is gone that no crash can have taken.
+    /// Describes missing data that a crash cannot explain, if there is any.
     fn missing(&self, oldest: Option<u64>, applied: Option<LogId>) -> Option<String> {
         let (start, end) = (end_of(self.purged), end_of(self.last));
         if let Some(oldest) = oldest
@@ -58,11 +58,12 @@ impl StoredLog {
         {
             return Some(format!("the log begins at {oldest}, and was purged up to {start}"));
         }
-        // A purge is queued after the state that makes it safe is written.
+        // A purge is queued only after the purged entries' effects are written.
         if end_of(applied) < start {
             return Some(format!("the state ends at {}, and the log before {start} is purged", end_of(applied)));
         }
-        // A commit is noted after the entries it covers, or with them. An installed snapshot stands for its entries.
+        // The commit position is written with or after the entries it covers, unless an installed snapshot replaces
+        // them.
         let committed_end = end_of(self.committed);
         if committed_end > end.max(end_of(applied)) {
             return Some(format!("the log ends at {end}, and was committed up to {committed_end}"));
@@ -71,7 +72,7 @@ impl StoredLog {
     }
 }
 
-/// The entries that a store holds of a group's log, as they lie there, by index: for those who compare replicas.
+/// Returns a group's stored log entries as raw bytes, by index. Used to compare replicas.
 pub fn stored_entries(
     engine: &dyn Engine,
     group: GroupId,
@@ -83,7 +84,7 @@ pub fn stored_entries(
     pairs.map(|pair| pair.and_then(entry)).collect()
 }
 
-/// The index after a position.
+/// Returns the index after `position`, or 0 for `None`.
 pub(crate) fn end_of(position: Option<LogId>) -> u64 {
     position.map_or(0, |position| position.index + 1)
 }
@@ -122,14 +123,14 @@ mod tests {
     #[test]
     fn what_no_crash_can_leave_is_missed() {
         let missing = [
-            // The oldest entries are gone, or the purge.
+            // The oldest entries or the purge record are missing.
             (stored(None, Some(9), None), Some(1), Some(9)),
             (stored(Some(4), Some(9), None), Some(6), Some(9)),
             (stored(Some(4), Some(9), None), Some(3), Some(9)),
-            // The state that a purge relied on.
+            // The applied state that a purge relied on is missing.
             (stored(Some(4), Some(9), None), Some(5), Some(3)),
             (stored(Some(4), Some(4), None), None, None),
-            // Committed entries.
+            // Committed entries are missing.
             (stored(None, Some(9), Some(10)), Some(0), Some(9)),
             (stored(None, None, Some(0)), None, None),
         ];

@@ -1,4 +1,4 @@
-//! openraft's types as this crate fills them in.
+//! This crate's type configuration for openraft.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::snapshot::SnapshotState;
 use crate::{LeaderTerm, PeerAddress, Reply};
 
-/// One group's types.
+/// The openraft type configuration of a group.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Raft;
 
@@ -25,7 +25,7 @@ impl openraft::RaftTypeConfig for Raft {
     type NodeId = u64;
     type Node = PeerAddress;
     type Term = u64;
-    // Upstream's default, and the mode its fuzzer runs.
+    // openraft's default leader id, and the one that its fuzzer tests.
     type LeaderId = leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = openraft::EntryPayload<Payload, u64, PeerAddress>;
@@ -42,7 +42,7 @@ impl openraft::RaftTypeConfig for Raft {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// Hands an outcome to whoever waits, if anybody still does.
+/// Sends a proposal's outcome to the proposer, if it is still waiting.
 pub struct Answer<T>(pub(crate) oneshot::Sender<T>);
 
 impl<T: OptionalSend + 'static> Responder<Raft, T> for Answer<T> {
@@ -62,22 +62,22 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<Raft, SnapshotState>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft>;
 
-/// What an entry carries; only the state machine knows what it means.
+/// The opaque payload of a log entry. Only the state machine interprets it.
 #[derive(Clone)]
 pub struct Payload {
     pub(crate) bytes: Bytes,
-    /// Whoever proposed it here waits until it stands in the log.
+    /// Notifies the local proposer once the payload is appended to the log.
     appended: Option<Arc<Notify>>,
 }
 
 impl Payload {
-    /// A payload, and how to wait until this replica has appended it.
+    /// Creates a payload and a `Notify` that fires once this replica has appended it.
     pub(crate) fn awaited(bytes: Bytes) -> (Payload, Arc<Notify>) {
         let appended = Arc::new(Notify::new());
         (Payload { bytes, appended: Some(appended.clone()) }, appended)
     }
 
-    /// Tells whoever waits that it stands in the log.
+    /// Notifies the proposer, if any, that the payload is in the log.
     pub(crate) fn note_appended(&self) {
         if let Some(appended) = &self.appended {
             appended.notify_one();
@@ -111,8 +111,8 @@ impl fmt::Display for Payload {
     }
 }
 
-/// What apply returned to the proposer; none for entries without a payload. The lock is never contended: openraft asks
-/// for `Sync`, and a reply is only `Send`.
+/// The reply from apply to the proposer; `None` for entries without a payload. The lock is never contended: openraft
+/// requires `Sync`, and a reply is only `Send`.
 pub struct Response(Mutex<Option<Reply>>);
 
 impl Response {

@@ -1,4 +1,4 @@
-//! openraft's types on the wire and back. What arrives is checked; what leaves cannot be wrong.
+//! Converts between openraft's types and their protobuf messages. Decoding validates its input; encoding cannot fail.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use openraft::raft::{
 use crate::PeerAddress;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, Raft, StoredMembership, Vote};
 
-/// Which remote procedure a call is for. Numbers are never reused.
+/// Numbers of the remote procedures. A number is never reused.
 pub(crate) mod kind {
     pub(crate) const APPEND: u32 = 1;
     pub(crate) const VOTE: u32 = 2;
@@ -22,7 +22,7 @@ pub(crate) mod kind {
     pub(crate) const SNAPSHOT_PART: u32 = 5;
 }
 
-/// A body that a peer of this version cannot have sent.
+/// Error for a malformed message from a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
     #[error("field {0} is missing")]
@@ -76,7 +76,7 @@ pub(crate) fn membership_to_wire(membership: &Membership) -> proto::RaftMembersh
     }
 }
 
-/// An empty membership is what a group has before it is initialized.
+/// Decodes a membership. An empty one is valid, for a group that is not initialized yet.
 pub(crate) fn membership_from_wire(membership: proto::RaftMembership) -> Result<Membership, WireError> {
     let mut nodes = BTreeMap::new();
     for member in membership.members {
@@ -132,7 +132,7 @@ fn entry_from_wire(entry: proto::RaftEntry) -> Result<Entry, WireError> {
     Ok(Entry::new(log_id, payload))
 }
 
-/// With the index before which every replica holds the log.
+/// Encodes an append request. `held_by_all` is the index below which every replica has the log.
 pub(crate) fn append_to_wire(request: AppendEntriesRequest<Raft>, held_by_all: u64) -> proto::RaftAppendRequest {
     proto::RaftAppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
@@ -242,7 +242,7 @@ pub(crate) fn transfer_response_to_wire(response: &TransferLeaderResponse<Raft>)
     proto::RaftTransferResponse { outcome: Some(outcome) }
 }
 
-/// The answer to `request`, which holds what the callee was expected to have.
+/// Decodes the response to a leadership transfer. `request` supplies the expected values for errors.
 pub(crate) fn transfer_response_from_wire(
     request: &TransferLeaderRequest<Raft>,
     response: proto::RaftTransferResponse,

@@ -1,4 +1,5 @@
-//! Turns are taken, whatever the threads do; and what a stopped or broken replica refuses.
+//! Tests that writers of a replica's state exclude each other, and that a stopped or failed replica rejects local
+//! writes.
 
 use std::pin::pin;
 
@@ -20,8 +21,8 @@ use crate::{Committed, LOCAL_CLASS, RaftOptions, Reply, StateMachine, StateMachi
 
 const GROUP: GroupId = GroupId(5);
 
-/// Counts entries in a local key, reading and writing it as no state machine should: so that a turn that is not kept
-/// loses a count.
+/// Counts entries with a read-modify-write of a local key, which no real state machine should do. A failure of mutual
+/// exclusion then shows as a lost count.
 struct Tally(Arc<dyn Engine>);
 
 impl StateMachine for Tally {
@@ -46,7 +47,7 @@ fn tally(view: &dyn EngineView) -> Result<u64, EngineError> {
     Ok(value.map_or(0, |value| u64::from_be_bytes(value[..].try_into().expect("eight bytes"))))
 }
 
-/// Adds to the tally, and invites another thread in between.
+/// Adds to the counter, yielding between the read and the write to provoke races.
 fn count(view: &dyn EngineView, writes: &mut WriteBatch, more: u64) -> Result<u64, EngineError> {
     let tally = tally(view)? + more;
     std::thread::yield_now();
@@ -86,7 +87,7 @@ async fn apply_one(applier: &mut Applier, index: u64) {
     applier.apply(stream::iter([Ok((entry(index), None))])).await.expect("it applies");
 }
 
-/// Another replica's state: two entries and one local write.
+/// Returns a snapshot of another replica that has applied two entries and one local write.
 async fn snapshot_of_three() -> (SnapshotMeta, SnapshotState) {
     let mut other = replica();
     for index in 0..2 {

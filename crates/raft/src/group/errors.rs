@@ -1,17 +1,17 @@
-//! Why an operation on a group did not happen, by what the caller can do about it.
+//! Errors of group operations, classified by what the caller can do about them.
 
 use conclave_storage::EngineError;
 use conclave_types::ReplicaId;
 
 use crate::PeerAddress;
 
-/// Why a proposal brought no reply.
+/// Error of a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Never appended: safe to propose elsewhere.
     #[error("not the leader")]
     NotLeader { leader: Option<(ReplicaId, PeerAddress)>, term: u64 },
-    /// May or may not commit, now or later.
+    /// The proposal may or may not commit, now or later.
     #[error("leadership was lost: the proposal may still commit")]
     Unknown,
     /// Never appended: too many proposals wait for this group.
@@ -22,7 +22,7 @@ pub enum ProposeError {
     Stopped,
 }
 
-/// Why a read may not be served here.
+/// Reason why this replica cannot serve a linearizable read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BarrierError {
     #[error("not the leader")]
@@ -52,10 +52,10 @@ pub enum TransferError {
     NotLeader,
     #[error("leadership is being handed over already")]
     InProgress,
-    /// No other voter that answers had the whole log in time.
+    /// No other reachable voter caught up with the log in time.
     #[error("no other voter has the whole log")]
     NoTarget,
-    /// Not done in time. Writes are refused here until an election settles it.
+    /// The transfer timed out. This replica rejects writes until the next election.
     #[error("leadership did not move in time")]
     TimedOut,
     #[error("the replica has stopped")]
@@ -71,20 +71,20 @@ pub enum MembershipError {
     Conflict(String),
     #[error("the members are not acceptable: {0}")]
     Members(String),
-    /// May or may not commit.
+    /// The membership change may or may not commit.
     #[error("leadership was lost: the change may still commit")]
     Unknown,
     #[error("the replica has stopped")]
     Stopped,
 }
 
-/// Why a local write did not happen. None is worth repeating on this replica.
+/// Error of a local write. Retrying on this replica does not help.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LocalWriteError {
     /// The replica has stopped, or is about to: nothing was written.
     #[error("the replica has stopped")]
     Stopped,
-    /// What the write is made from could not be read: nothing was written.
+    /// The `build` closure failed to read its input. Nothing was written.
     #[error("a local write cannot be made: {0}")]
     Build(EngineError),
     /// The engine failed; the node's log writer fails with it.

@@ -1,8 +1,8 @@
-//! Watches over one replica: says who leads, has a leader's heartbeats sent, keeps the log short, reads it once after a
-//! start, and stops the replica when the store below it is damaged.
+//! The background task of one replica. It publishes leadership changes, triggers a leader's heartbeats, purges the log,
+//! scrubs the log once after startup, and stops the replica if the store is damaged.
 //!
-//! A leader whose majority has been silent for longer than its followers would wait before they elect another counts as
-//! deposed here, though openraft keeps it until it hears of its successor: what waits for it must be told.
+//! A leader counts as deposed here once its quorum has been silent long enough for followers to start an election, so
+//! that pending requests fail promptly. openraft itself keeps it as leader until it hears of a new one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +25,12 @@ use crate::log_scrub::LogScrub;
 use crate::stored_log::end_of;
 use crate::types::Raft;
 
-/// How often a replica looks whether the store is damaged. What it is asked, or asks, is refused from the first moment.
+/// Interval for checking whether the store is damaged. Incoming and outgoing calls are rejected at once, without
+/// waiting for this check.
 const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The heartbeats of a node's groups go together in so many turns of an interval: calls to the same peer share a message,
-/// which costs more than they do, and no turn is long enough to hold up a write.
+/// Number of batches into which a node splits its groups' heartbeats per interval. Heartbeats to the same peer in one
+/// batch share a message, which is the main cost, and no batch is large enough to delay a write.
 const HEARTBEAT_TURNS: u32 = 4;
 
 pub(crate) struct Keeper {
@@ -48,22 +49,22 @@ pub(crate) struct Keeper {
 
 #[derive(Default)]
 pub(crate) struct KeeperState {
-    /// The present leadership of this replica, and since when it is known.
+    /// This replica's current leader term, and the time when it was first observed.
     led_since: Option<(LeaderTerm, Instant)>,
     compactions: u64,
-    /// A compaction was asked for, and the purge that follows it is due.
+    /// True if a log compaction was triggered and the log must be purged when it completes.
     purge_due: bool,
 }
 
 impl Keeper {
-    /// Runs until told to stop or the replica ends.
+    /// Loops until `stop` fires or the replica ends.
     pub(crate) async fn run(mut self, mut stop: oneshot::Receiver<()>) {
         let mut server = self.raft.server_metrics();
         let mut compacted = self.raft.watch_snapshot_progress();
         let every = self.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_TURNS;
         let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_TURNS, every);
-        // One that comes late stays in its turn.
+        // Skip missed ticks, so that a late heartbeat does not shift this group out of its batch.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut look = interval(DAMAGE_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -87,10 +88,10 @@ impl Keeper {
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
-                // Nothing else would wake the keeper of a follower that is left alone.
+                // Periodic wakeup for the damage check: nothing else wakes this task on an idle follower.
                 _ = look.tick() => {}
-                // Asked for is not sent: a follower that just had an append, or a majority that is gone, gets none. Fails
-                // only when the core has ended, which ends this loop too.
+                // openraft may skip the heartbeat, for a follower that just got an append or after losing the quorum.
+                // The call fails only when the core has ended, which ends this loop too.
                 _ = heartbeat.tick(), if self.state.led_since.is_some() => {
                     let _ = self.raft.trigger().heartbeat().await;
                 }
@@ -107,7 +108,7 @@ impl Keeper {
         }
     }
 
-    /// Lets openraft's clock run only if something may be due. Returns when to decide again.
+    /// Enables openraft's tick timer only if an election may be due. Returns the time at which to decide again.
     fn set_clock(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
         let clock = Clock::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
         self.raft.runtime_config().tick(clock == Clock::Runs);
@@ -117,7 +118,7 @@ impl Keeper {
         }
     }
 
-    /// A replica on a damaged store neither votes nor leads, whatever its own part of the store looks like.
+    /// Shuts the replica down. On a damaged store it must neither vote nor lead, even if its own data looks intact.
     async fn abandon(&self) {
         tracing::error!(group = self.log.group.0, replica = self.replica.0, "stopped: the store is damaged");
         // Fails only when the core has ended.
@@ -126,7 +127,7 @@ impl Keeper {
 
     async fn scrub(&mut self) {
         match self.scrub.step() {
-            // What an earlier process appended counts from now on.
+            // The scrub has now measured the entries written before this start, so check the log size limit.
             Ok(()) if self.scrub.is_done() => {
                 let most = self.options.keep_log_bytes.saturating_add(self.options.compact_after_bytes);
                 if self.log.known_bytes() > most {
@@ -162,7 +163,7 @@ impl Keeper {
         });
     }
 
-    /// The leadership this replica holds, if its majority still answers.
+    /// Returns this replica's leader term, if it leads and its quorum still answers.
     fn leading_now(&mut self, metrics: &RaftServerMetrics<Raft>) -> Option<LeaderTerm> {
         let vote = &metrics.vote;
         let leads = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == self.replica.0;
@@ -191,13 +192,15 @@ impl Keeper {
         silent < self.silence_limit()
     }
 
-    /// Followers elect no other before they have heard nothing for one lease and an election timeout, which is at least
-    /// two heartbeats. The silence is looked at once a heartbeat, so it is seen before there is a successor.
+    /// Returns how long the quorum may be silent before this replica stops acting as leader.
+    ///
+    /// Followers start an election only after one lease plus an election timeout, which is at least two heartbeats. The
+    /// limit is checked once per heartbeat, so it is reached before a new leader can exist.
     fn silence_limit(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
-    /// Notes in the log how far the state reaches, so that what lies before may go.
+    /// Triggers a log compaction if one is due. It records the applied index, so that earlier entries can be purged.
     async fn compact_if_due(&mut self) {
         let due = self.applied.borrow().compactions_due;
         if due == self.state.compactions {
@@ -212,9 +215,10 @@ impl Keeper {
         self.state.purge_due = self.raft.trigger().snapshot().await.is_ok();
     }
 
-    /// A leader says from where on somebody may need the log. Its followers hear it with the next append.
+    /// On a leader, updates the fully replicated index. Followers receive it with the next append.
     ///
-    /// What is not committed may still be replaced, and then the replica that holds it does not hold its successor.
+    /// It is capped at the commit index, because an uncommitted entry may still be replaced by one that the replicas do
+    /// not have.
     fn note_held_by_all(&self) {
         if self.state.led_since.is_none() {
             return;
@@ -225,8 +229,10 @@ impl Keeper {
         self.log.note_held_by_all(held.unwrap_or(0).min(end_of(metrics.local_committed)));
     }
 
-    /// Keeps what a replica lacks, within a bound of entries and one of bytes. openraft knows neither: what it wants to
-    /// purge and cannot yet must never be less than what it wanted before, and two rules would take turns.
+    /// Purges the log, keeping the entries that some replica lacks, up to a limit in entries and a limit in bytes.
+    ///
+    /// Both limits are applied here and not in openraft: its purge target must never decrease, and two separate rules
+    /// would alternate.
     async fn purge(&mut self) {
         self.state.purge_due = false;
         let compacted_end = end_of(self.raft.data_metrics().borrow_watched().snapshot);

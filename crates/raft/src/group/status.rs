@@ -1,4 +1,4 @@
-//! What a replica shows of itself.
+//! Status types that a replica reports.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use conclave_types::{GroupId, ReplicaId};
 
 use crate::PeerAddress;
 
-/// One leadership: a term can see several leaders one after the other, so the replica belongs to the name.
+/// Identifies one leadership by term and leader. In openraft, one term can have several leaders in succession.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaderTerm {
     pub term: u64,
     pub leader: ReplicaId,
 }
 
-/// Who leads, as this replica knows it.
+/// This replica's view of the group's leadership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leadership {
     Follower {
@@ -24,11 +24,11 @@ pub enum Leadership {
     Leader {
         term: LeaderTerm,
     },
-    /// The replica has stopped: shut down, or it broke. It never leads again.
+    /// The replica was shut down or failed. It never leads again.
     Stopped,
 }
 
-/// A moment's view of a replica, for operators and controllers.
+/// Point-in-time status of a replica, for operators and controllers.
 #[derive(Debug, Clone)]
 pub struct GroupStatus {
     pub group: GroupId,
@@ -40,12 +40,12 @@ pub struct GroupStatus {
     pub committed: Option<u64>,
     pub applied: Option<u64>,
     pub purged: Option<u64>,
-    /// The voters are those of before a change and those of after it: the change is not complete.
+    /// True during joint consensus, when `voters` holds both the old and the new voters.
     pub changing: bool,
     pub voters: BTreeMap<ReplicaId, PeerAddress>,
     pub learners: BTreeMap<ReplicaId, PeerAddress>,
-    /// Last entry each replica is known to have; only the leader knows.
+    /// Match index of each replica. Filled only on the leader.
     pub matched: BTreeMap<ReplicaId, Option<u64>>,
-    /// Set once the replica has broken.
+    /// The fatal error, if the replica has failed.
     pub fatal: Option<String>,
 }

@@ -1,9 +1,9 @@
-//! When a replica needs openraft's clock.
+//! Decides when a replica needs openraft's tick timer.
 //!
-//! openraft wakes every replica 25 times a second to see whether a heartbeat or an election is due. With 64 groups that
-//! was a third of a core on three hosts that nobody used (bench/README.md). Both are known here without it: the keeper
-//! asks for a leader's heartbeats itself, and a follower that has just heard its leader cannot stand for election
-//! before a lease and an election timeout have passed. So the clock runs only where silence has begun.
+//! openraft wakes every replica 25 times a second to check whether a heartbeat or an election is due. With 64 groups
+//! that cost a third of a core on three idle hosts (bench/README.md). Neither check needs the timer: the replica's
+//! background task triggers a leader's heartbeats, and a follower that has just heard from its leader cannot start an
+//! election for one lease plus an election timeout. So the timer runs only while the leader is silent.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use openraft::ServerState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// When a replica last took a call of a leader that it follows.
+/// Time at which this replica last accepted a call from its leader.
 #[derive(Debug, Default)]
 pub(crate) struct Heard(Mutex<Option<Instant>>);
 
@@ -25,20 +25,20 @@ impl Heard {
     }
 }
 
-/// Whether openraft's clock must run.
+/// The required state of openraft's tick timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clock {
-    /// An election may have to be held.
+    /// The timer runs, because an election may be due.
     Runs,
-    /// The keeper does all that time asks for.
+    /// The timer is off: this replica leads, and its background task triggers the heartbeats.
     Rests,
-    /// The leader was heard: nothing is due before then.
+    /// The timer is off until this time, because the leader was heard recently.
     RestsUntil(Instant),
 }
 
 impl Clock {
-    /// `quiet` is how long after its leader's last call a follower lets the clock rest; it must be shorter than the
-    /// silence after which it stands for election.
+    /// `quiet` is how long a follower keeps the timer off after its leader's last call. It must be shorter than the
+    /// time after which the follower starts an election.
     pub(crate) fn of(state: ServerState, heard: &Heard, quiet: Duration, now: Instant) -> Clock {
         match state {
             ServerState::Leader => Clock::Rests,

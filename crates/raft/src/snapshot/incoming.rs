@@ -1,8 +1,7 @@
-//! Stages the parts of a snapshot as they come, and verifies the whole.
+//! Receives a snapshot: stages its parts as they arrive, and verifies the whole.
 //!
-//! A node receives one snapshot at a time. Another sender is told to wait until the present transfer ends or has been
-//! idle for too long. What is given up half-way leaves nothing behind: a dropped staging is gone, and so is one that a
-//! crash interrupts.
+//! A node receives one snapshot at a time. Other senders get `Busy` until the current transfer ends or has been idle
+//! for too long. An incomplete transfer leaves no data behind, whether it is dropped or interrupted by a crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +17,7 @@ use super::{Contained, HASH_SEED, Malformed, Pairs, SnapshotState};
 use crate::keys;
 use crate::types::SnapshotMeta;
 
-/// Which transfer a part belongs to.
+/// Identifies the snapshot transfer that a part belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Transfer {
     pub(crate) group: GroupId,
@@ -40,21 +39,21 @@ pub(crate) struct ReceivedEnd {
     pub(crate) total_bytes: u64,
 }
 
-/// What became of a part.
+/// Result of receiving one snapshot part.
 pub(crate) enum Taken {
-    /// The next one, please.
+    /// The part was staged, and the next one is expected.
     Continue,
     /// The snapshot is complete and verified.
     Complete(SnapshotMeta, SnapshotState),
-    /// The transfer cannot go on; a new one may.
+    /// The transfer failed. The sender may start a new one.
     Restart(&'static str),
     /// Another transfer is under way.
     Busy,
-    /// The store could not take it in.
+    /// The store failed to stage the part.
     Failed(EngineError),
 }
 
-/// The one place of a node where a snapshot is gathered.
+/// Holds the single snapshot transfer that a node is receiving, if any.
 #[derive(Default)]
 pub(crate) struct Incoming {
     present: Option<Gathering>,
@@ -70,7 +69,7 @@ struct Gathering {
     last_part_at: Instant,
 }
 
-/// Why a transfer ends early.
+/// Reason why a snapshot transfer is aborted.
 enum Refusal {
     Part(&'static str),
     Engine(EngineError),
@@ -101,7 +100,7 @@ impl From<Refusal> for Taken {
 }
 
 impl Incoming {
-    /// Blocks in the engine.
+    /// Verifies and stages one snapshot part. Blocks in the engine.
     pub(crate) fn take(
         &mut self,
         engine: &Arc<dyn Engine>,
@@ -114,7 +113,7 @@ impl Incoming {
             if self.is_taken(transfer, now, idle_limit) {
                 return Taken::Busy;
             }
-            // The staging before it goes first.
+            // Drop the previous staging area before creating a new one.
             self.present = None;
             match Gathering::begin(engine, transfer, now) {
                 Ok(gathering) => self.present = Some(gathering),
@@ -138,12 +137,12 @@ impl Incoming {
         }
     }
 
-    /// Drops what was gathered for a group whose replica has ended.
+    /// Discards the partial snapshot of a group whose replica has stopped.
     pub(crate) fn forget(&mut self, group: GroupId) {
         self.present.take_if(|present| present.transfer.group == group);
     }
 
-    /// Another transfer is alive. A replica that begins anew has given up its last one.
+    /// True if a transfer to another replica is active. A new transfer to the same replica supersedes the old one.
     fn is_taken(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         self.present.as_ref().is_some_and(|present| {
             let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);
@@ -254,7 +253,7 @@ mod tests {
         assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 2);
     }
 
-    /// Whatever was refused before: the next transfer of the same replica begins anew.
+    /// A new transfer to the same replica starts from scratch, whatever happened to the previous one.
     #[tokio::test]
     async fn a_new_transfer_takes_the_place_of_one_that_was_given_up() {
         let (engine, mut incoming) = (engine(), Incoming::default());

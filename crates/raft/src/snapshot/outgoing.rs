@@ -1,4 +1,4 @@
-//! Cuts a pinned state into parts.
+//! Splits a pinned state into snapshot parts for sending.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(crate) struct Part {
     pub(crate) end: Option<(u64, u64)>,
 }
 
-/// Reads a pinned state from beginning to end. Between parts it holds no cursor, so it may wait as long as it likes.
+/// Reads a pinned state part by part. It holds no iterator between parts, so long pauses are harmless.
 pub(crate) struct Parts {
     view: Arc<dyn EngineView>,
     rest: Option<KeyRange>,

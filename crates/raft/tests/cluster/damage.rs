@@ -1,4 +1,5 @@
-//! A damaged store neither votes nor leads nor serves; state that only makes no sense stops its replica alone.
+//! Tests that a node with a damaged store does not vote, lead or serve, and that an undecodable entry stops only its
+//! replica.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::harness::{Cluster, GROUP, PATIENCE, UNACCEPTABLE, propose};
 
 const VOTE: u32 = 2;
 
-/// Keys of the group by the layout on disk.
+/// Returns the group's log key of the given kind, as laid out on disk.
 fn log_key(kind: u8) -> Vec<u8> {
     let [high, low] = GROUP.0.to_be_bytes();
     vec![high, low, kind]
@@ -60,7 +61,7 @@ fn stored(engine: &MemoryEngine) -> Vec<u64> {
     entries.map(|pair| u64::from_be_bytes(pair.expect("memory").0[3..].try_into().expect("eight bytes"))).collect()
 }
 
-/// A cluster of three with a log that was purged, and the engine of a killed follower.
+/// Returns a three-host cluster whose log was purged, with the id and engine of a killed follower.
 async fn with_a_follower_down() -> (Cluster, u64, Arc<MemoryEngine>) {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let mut last = 0;
@@ -137,7 +138,7 @@ async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
                 assert_silent(&cluster, follower).await;
                 cluster.kill(follower).await;
             }
-            // Had it been read already while the replica opened.
+            // The damaged entry may already be read while the replica opens.
             Err(refused) => assert!(matches!(refused, OpenError::Start(_) | OpenError::Engine(_)), "{refused:?}"),
         }
         assert!(engine.damage().reported().is_some());
@@ -158,7 +159,7 @@ async fn damage_anywhere_stops_every_replica_of_the_store() {
     assert_silent(&cluster, 1).await;
 }
 
-/// Nothing happens to a follower by itself; that its leader falls silent must be enough.
+/// A follower on a damaged store must stop even though no request reaches its data.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
@@ -181,7 +182,8 @@ async fn an_entry_that_makes_no_sense_stops_its_replicas_and_condemns_no_store()
     let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
     assert_eq!(propose(&cluster.group(leader), UNACCEPTABLE).await, Err(ProposeError::Unknown));
-    // The entry commits again under the next leader. Then no majority is left to tell the third of it.
+    // The entry commits again under the next leader. After that, no majority is left to announce the commit to the
+    // third replica.
     let stopped = || {
         let is_stopped = |replica: &u64| *cluster.group(*replica).leadership().borrow() == Leadership::Stopped;
         cluster.running().into_iter().filter(is_stopped).collect::<Vec<_>>()
@@ -197,7 +199,7 @@ async fn an_entry_that_makes_no_sense_stops_its_replicas_and_condemns_no_store()
     let goes_on = || cluster.running().into_iter().any(|replica| leads(&cluster, replica, other));
     cluster.until("the other group has a leader", goes_on).await;
 
-    // It is still there after a restart, and still nothing against the store.
+    // After a restart the entry is still there, and the store is still not reported as damaged.
     let engine = cluster.kill(leader).await;
     let opened = cluster.try_open(leader, engine.clone()).await;
     assert!(matches!(opened, Ok(()) | Err(OpenError::Start(_))), "{opened:?}");

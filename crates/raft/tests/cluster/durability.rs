@@ -1,4 +1,4 @@
-//! What was acknowledged outlives hosts.
+//! Tests that acknowledged entries survive host failures.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::harness::{Cluster, GROUP, PATIENCE, propose};
 
-/// Proposes one after the other at one replica until it refuses; returns what was acknowledged.
+/// Proposes sequentially at one replica until a proposal fails. Returns the acknowledged entries.
 fn keep_proposing(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
     tokio::spawn(async move {
         let mut acknowledged = Vec::new();
@@ -93,7 +93,7 @@ async fn a_leader_that_returns_at_once_serves_no_old_reads() {
     }
 }
 
-/// A group of one on this engine, and how its syncs end.
+/// Starts a single-replica group on `engine`. Also returns the syncer task, which yields its final step.
 async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>) {
     struct Nobody;
     impl conclave_raft::PeerTransport for Nobody {

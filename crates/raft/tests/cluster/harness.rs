@@ -1,4 +1,4 @@
-//! Hosts, the network between them, and a state machine that remembers what it applied.
+//! Test harness: hosts, an in-memory network, and a state machine that records what it applied.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 
 pub const GROUP: GroupId = GroupId(3);
 
-/// Longer than anything takes that works.
+/// Timeout for test waits, longer than any successful operation takes.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Keeps each payload under its index, and replies with the index.
@@ -33,7 +33,7 @@ impl Ledger {
     }
 }
 
-/// A payload that no ledger understands.
+/// A payload that the `Ledger` state machine fails to apply.
 pub const UNACCEPTABLE: &str = "unacceptable";
 
 impl StateMachine for Ledger {
@@ -62,10 +62,10 @@ fn ledger_key(group: GroupId, index: u64) -> Vec<u8> {
     key
 }
 
-/// Who answers at an address, and on which runtime.
+/// The call handler at an address, and the runtime that it runs on.
 type Listener = (Arc<dyn PeerHandler>, tokio::runtime::Handle);
 
-/// What becomes of a call on its way: another one, or none if it is lost.
+/// Intercepts a call in transit. Returns the call to deliver, or `None` to drop it.
 pub type Meddle = Box<dyn FnMut(PeerCall) -> Option<PeerCall> + Send>;
 
 /// Carries calls between hosts in memory.
@@ -78,7 +78,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Calls from and to this host get no answer, as if its cable were pulled.
+    /// Isolates a host: calls from and to it time out.
     pub fn silence(&self, replica: u64) {
         self.silenced.lock().insert(address(replica));
     }
@@ -87,7 +87,7 @@ impl Network {
         self.silenced.lock().remove(&address(replica));
     }
 
-    /// Has every call pass here, until another takes its place.
+    /// Sets or clears the interceptor that every call passes through.
     pub fn meddle(&self, meddle: Option<Meddle>) {
         *self.meddle.lock() = meddle;
     }
@@ -103,7 +103,7 @@ impl Network {
         self.handlers.lock()[&address(replica)].0.clone()
     }
 
-    /// Calls of a kind since the beginning.
+    /// Returns the number of calls of this kind so far.
     pub fn calls(&self, kind: u32) -> u64 {
         self.calls.lock().get(&kind).copied().unwrap_or(0)
     }
@@ -151,7 +151,7 @@ pub fn peer(replica: u64) -> PeerAddress {
     PeerAddress { node: None, address: address(replica) }
 }
 
-/// One host: a process of its own, as far as a test can tell.
+/// One test host, with its own runtime and engine to act like a separate process.
 pub struct Host {
     pub engine: Arc<MemoryEngine>,
     pub groups: BTreeMap<GroupId, Group>,
@@ -170,14 +170,14 @@ pub struct Cluster {
     pub network: Arc<Network>,
     pub options: RaftOptions,
     pub hosts: BTreeMap<u64, Host>,
-    /// What every host has a replica of.
+    /// The groups of which every host has a replica.
     groups: Vec<GroupId>,
-    /// While it is false, no disk ends a sync.
+    /// While false, syncs block on all hosts.
     pub disks_sync: watch::Sender<bool>,
 }
 
 impl Cluster {
-    /// `size` hosts with one group of them all.
+    /// Starts `size` hosts that form one group.
     pub async fn start(size: u64, options: RaftOptions) -> Cluster {
         Cluster::start_groups(size, vec![GROUP], options).await
     }
@@ -196,7 +196,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a host on what its engine holds.
+    /// Starts a host from the data in `engine`.
     pub async fn open(&mut self, replica: u64, engine: Arc<MemoryEngine>) {
         self.try_open(replica, engine).await.expect("a sound engine");
     }
@@ -229,7 +229,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills a host between two instructions; what its operating system had to itself survives.
+    /// Kills a host's process. Unsynced writes survive, as they would in the operating system's cache.
     pub async fn kill(&mut self, replica: u64) -> Arc<MemoryEngine> {
         self.network.handlers.lock().remove(&address(replica));
         let mut host = self.hosts.remove(&replica).expect("a running host");
@@ -239,7 +239,7 @@ impl Cluster {
         host.engine.clone()
     }
 
-    /// Kills a host and takes from its engine what was not synced.
+    /// Kills a host and discards its engine's unsynced writes.
     pub async fn cut_power(&mut self, replica: u64) -> Arc<MemoryEngine> {
         let engine = self.kill(replica).await;
         engine.crash();
@@ -276,7 +276,7 @@ impl Cluster {
         self.leader_of(&self.running()).await
     }
 
-    /// Proposes at whoever leads until it is acknowledged; returns the index.
+    /// Proposes at the current leader, retrying until the proposal is acknowledged. Returns its index.
     pub async fn propose(&self, payload: &str) -> u64 {
         let begun = Instant::now();
         loop {
@@ -288,7 +288,7 @@ impl Cluster {
         }
     }
 
-    /// What a host has applied, by index.
+    /// Returns the payloads that a host has applied, with their indexes.
     pub fn ledger(&self, replica: u64) -> Vec<(u64, Bytes)> {
         self.ledger_of(replica, GROUP)
     }

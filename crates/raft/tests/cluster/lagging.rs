@@ -1,4 +1,4 @@
-//! Followers that were away catch up while writes go on, by log or by snapshot, whatever happens to the transfer.
+//! Tests that lagging followers catch up by log or by snapshot during writes, even if the transfer is disrupted.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use crate::harness::{Cluster, GROUP, propose};
 
 const SNAPSHOT_PART: u32 = 5;
 
-/// Proposals of one size, one after the other, until told to stop.
+/// A background task that makes sequential proposals of one size until stopped.
 struct Load {
     stop: Arc<AtomicBool>,
     task: JoinHandle<u64>,
@@ -37,19 +37,19 @@ impl Load {
         Load { stop, task }
     }
 
-    /// Index of the last entry that was acknowledged.
+    /// Stops the load and returns the index of the last acknowledged entry.
     async fn stop(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         self.task.await.expect("no panic")
     }
 }
 
-/// Snapshots after a few entries.
+/// Returns options that purge the log after a few entries, forcing snapshots.
 fn short_logs() -> RaftOptions {
     RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..RaftOptions::for_tests() }
 }
 
-/// Three hosts, one of them away and behind what the others keep.
+/// Starts three hosts, kills one, and writes until the others have purged entries that it lacks.
 async fn with_one_behind(payload: usize, entries: u64, options: RaftOptions) -> (Cluster, u64, Arc<MemoryEngine>) {
     let mut cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
@@ -126,7 +126,7 @@ async fn followers_of_several_groups_catch_up_together() {
     for (number, group) in groups.iter().enumerate() {
         cluster.until("a leader", || leader_of(&cluster, *group).is_some()).await;
         let leader = cluster.group_of(leader_of(&cluster, *group).expect("just seen"), *group);
-        // Groups of very different sizes share one place to receive in.
+        // Groups of very different sizes compete for the node's single incoming snapshot slot.
         let payload = "x".repeat(1 << (2 * number + 6));
         for _ in 0..60 {
             propose(&leader, &payload).await.expect("the leader stays");
@@ -141,7 +141,7 @@ async fn followers_of_several_groups_catch_up_together() {
     }
 }
 
-/// Lets some parts of a snapshot pass and loses the rest; counts what came.
+/// Delivers the first `passing` snapshot parts and drops the rest. Returns a counter of the parts sent.
 fn lose_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
     let parts = Arc::new(AtomicU64::new(0));
     let seen = parts.clone();
@@ -178,7 +178,7 @@ async fn a_sender_that_dies_half_way_is_replaced_by_another() {
     assert_catches_up(&cluster, away).await;
 }
 
-/// What is done to one part; the sender's checksum of the part may be made to fit again.
+/// Flips a bit in a snapshot part, and optionally recomputes the part's checksum to match.
 fn damaged(call: PeerCall, mends_part: bool) -> PeerCall {
     let mut part = proto::RaftSnapshotPart::decode(call.body).expect("a part");
     let mut pairs = part.pairs.to_vec();
@@ -213,7 +213,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
     }
 }
 
-/// Entries wait before they are appended, because a follower cannot refuse them later. Heartbeats pass.
+/// A follower delays entries before appending them, because it cannot reject them later. Heartbeats are not delayed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_store_is_behind_takes_no_entries_and_keeps_its_leader() {
     // The leader keeps its whole log, so it sends no snapshot instead.
@@ -228,7 +228,7 @@ async fn a_follower_whose_store_is_behind_takes_no_entries_and_keeps_its_leader(
     let slow = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.hosts[&slow].engine.set_pressure(100);
     let load = Load::start(cluster.group(leader), 1_000);
-    // Several times as long as a follower waits that hears nothing.
+    // Wait for several election timeouts.
     tokio::time::sleep(4 * cluster.options.election_timeout_max).await;
     assert_eq!(cluster.leader().await, (leader, term));
     assert_eq!(cluster.group(slow).status().last, Some(first));

@@ -1,4 +1,4 @@
-//! Who leads, and what is promised while that changes.
+//! Tests elections, leadership transfers, and the guarantees during a change of leader.
 
 use std::time::Duration;
 
@@ -135,7 +135,7 @@ async fn a_leader_stays_while_the_disks_take_longer_than_an_election() {
     cluster.disks_sync.send_replace(false);
     let group = cluster.group(leader);
     let proposed = tokio::spawn(async move { propose(&group, "slow").await });
-    // Several times as long as a follower waits that hears nothing.
+    // Wait for several election timeouts.
     tokio::time::sleep(6 * cluster.options.election_timeout_max).await;
     assert!(!proposed.is_finished(), "nothing is acknowledged before it is synced");
     assert_eq!(cluster.leader().await, (leader, term));

@@ -1,4 +1,4 @@
-//! What one replica writes for itself.
+//! Tests local writes, which change one replica's state without replication.
 
 use conclave_raft::{Group, LOCAL_CLASS, LocalWriteError, RaftOptions};
 use conclave_storage::{EngineView, Family};

@@ -1,5 +1,5 @@
-//! Groups of three hosts in one process: each host has its own runtime and memory engine, so a kill ends all of it at
-//! once, and a power cut takes what was not synced.
+//! Tests Raft groups of three hosts in one process. Each host has its own runtime and memory engine, so a kill stops
+//! all its tasks at once, and a power cut discards its unsynced writes.
 
 mod harness;
 

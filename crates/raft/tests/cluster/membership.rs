@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Tests membership changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

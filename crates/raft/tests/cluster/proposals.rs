@@ -1,4 +1,4 @@
-//! What a proposer is told.
+//! Tests the results that proposals return.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ async fn what_is_begun_first_is_applied_first() {
     for payload in &payloads {
         under_way.push(group.begin(payload.clone(), Some(term)).await.expect("it leads"));
     }
-    // Whoever waits for the last first changes nothing.
+    // Awaiting the outcomes in reverse order does not change the order of apply.
     for proposed in under_way.into_iter().rev() {
         proposed.outcome().await.expect("it goes on leading");
     }
@@ -92,8 +92,8 @@ async fn what_is_begun_first_is_applied_first() {
     assert_eq!(applied, payloads);
 }
 
-/// A leader whose lease has lapsed refuses one entry, and in the same term takes the next once a follower has answered.
-/// So whoever begins a second one must have been told of the first.
+/// A leader with an expired lease rejects one entry, then accepts the next in the same term once a follower has
+/// answered. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_begun_stands_in_the_log_and_what_is_refused_was_never_begun() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;

@@ -1,4 +1,4 @@
-//! Short logs, and followers that missed what is gone from them.
+//! Tests log purging, and snapshots for followers that lack purged entries.
 
 use conclave_raft::RaftOptions;
 
@@ -45,14 +45,15 @@ async fn the_log_is_kept_short_by_bytes() {
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
     let (leader, _) = cluster.leader().await;
-    // One that lacks all of it, or nothing would be kept.
+    // Kill a follower so that it lacks all entries. Otherwise none would be retained.
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.kill(away).await;
     let mut last = 0;
     for _ in 0..40 {
         last = propose(&cluster.group(leader), &large).await.expect("the leader stays");
     }
-    // 40 entries are 10 MiB; 2 MiB are kept, and less than 4 MiB and a milestone gather until the next compaction.
+    // 40 entries are 10 MiB. A purge keeps 2 MiB, and less than 4 MiB plus 1 MiB of rounding accumulates until the next
+    // one.
     for replica in cluster.running() {
         let purged = || cluster.group(replica).status().purged.map_or(0, |purged| last.saturating_sub(purged));
         cluster.until("a purge", || (8..=28).contains(&purged())).await;
@@ -88,7 +89,7 @@ async fn what_every_replica_holds_is_not_kept_and_what_one_lacks_is() {
     assert_eq!(cluster.network.calls(SNAPSHOT_PART), 0, "the log is enough");
 }
 
-/// No process of this replica lives long enough to fill the bound by itself.
+/// The replica restarts too often for any single run to reach the log size limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_kept_short_by_bytes_across_restarts() {
     let options = RaftOptions {
@@ -108,7 +109,7 @@ async fn the_log_is_kept_short_by_bytes_across_restarts() {
         let engine = cluster.kill(1).await;
         cluster.open(1, engine).await;
     }
-    // 36 entries are 9 MiB, which only the reading of the log at the start can tell.
+    // 36 entries are 9 MiB, which the replica learns only from scrubbing the log at startup.
     cluster.until("a purge", || cluster.group(1).status().purged.is_some_and(|purged| purged > 20)).await;
 }
 
@@ -127,7 +128,7 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
     assert_eq!(cluster.ledger(away), cluster.ledger(leader));
     assert!(cluster.network.calls(SNAPSHOT_PART) > 0, "the log alone could not do it");
 
-    // What it installed is durable: entries that follow build on it after a power cut.
+    // The installed snapshot is durable: after a power cut, later entries apply on top of it.
     let engine = cluster.cut_power(away).await;
     cluster.open(away, engine).await;
     let last = cluster.propose("after the cut").await;
