@@ -1,7 +1,7 @@
-//! A list of writes that happen together or not at all.
+//! An atomic batch of writes.
 //!
-//! The operations lie one after another in one buffer: a command writes about five small pairs, and two allocations
-//! for each would cost more than the copying. Large values stay where they are ([`WriteBatch::put_shared`]).
+//! The operations are stored consecutively in one buffer: a command writes about five small pairs, and two allocations
+//! for each would cost more than copying. Large values are referenced, not copied ([`WriteBatch::put_shared`]).
 
 use bytes::Bytes;
 
@@ -59,7 +59,7 @@ impl<'a> Operation<'a> {
 /// A key, a value and an end of a range are each shorter than 4 GiB; a longer one panics.
 #[derive(Debug, Clone, Default)]
 pub struct WriteBatch {
-    /// Records of a header ([`HEADER_BYTES`]) and the two byte strings that it measures.
+    /// Encoded operations: each is a header ([`HEADER_BYTES`]) followed by two byte strings.
     records: Vec<u8>,
     operations: usize,
     /// Values of the [`Kind::SharedPut`] records, in their order.
@@ -75,7 +75,7 @@ impl PartialEq for WriteBatch {
 
 impl Eq for WriteBatch {}
 
-/// Length from which a reference to a value costs less than a copy of it.
+/// Minimum value size at which keeping a reference is cheaper than copying.
 const SHARED_VALUE_BYTES: usize = 2 << 10;
 
 /// Kind, family, and the little-endian `u32` lengths of the two byte strings that follow.
@@ -100,7 +100,7 @@ impl WriteBatch {
         WriteBatch { records: Vec::with_capacity(bytes), ..WriteBatch::default() }
     }
 
-    /// Makes room for deletions and calls of [`WriteBatch::put_shared`], given the lengths of each one's key and value.
+    /// Reserves space for deletes and [`WriteBatch::put_shared`] calls, given each one's key and value lengths.
     pub fn reserve(&mut self, lengths: impl Iterator<Item = (usize, usize)>) {
         let record_bytes = |(key, value)| HEADER_BYTES + key + if value < SHARED_VALUE_BYTES { value } else { 0 };
         self.records.reserve(lengths.map(record_bytes).sum());

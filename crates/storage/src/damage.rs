@@ -1,28 +1,30 @@
-//! Damage: a store that returned what was never written says so once, to whoever owns the process.
+//! Reports physical corruption of a store to the store's owner, once.
 //!
-//! A damaged store must not vote, lead or serve, and it cannot tell which of its other bytes are right. So there is one
-//! verdict for the whole store, and its owner replaces it. What reads it has no say: it reports, and gets an error.
-//! Only physical damage belongs here (a checksum that fails, a file that is gone). State that is whole but makes no
-//! sense was written like that on every replica: it stops its replica alone, or one bug would cost all copies at once.
+//! A damaged store must not vote, lead or serve, because any of its data may be wrong. So one report marks the whole
+//! store, and the owner replaces it. A reader that finds damage only reports it and returns an error.
+//!
+//! Only physical damage is reported here, such as a wrong checksum or a missing file. Data that is intact but invalid
+//! was written that way on every replica. It stops only its own replica, because otherwise one bug would discard all
+//! copies at once.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::EngineError;
 
-/// Where damage of one store is reported.
+/// Collects the damage reports of one store.
 pub struct Damage {
     first: OnceLock<String>,
     on_first: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Damage {
-    /// `on_first` is called with the first report, on the thread that makes it, which may be any: a process is best
-    /// ended there and then, after what was found is written down.
+    /// Creates a collector that calls `on_first` with the first report, on the reporting thread. The callback should
+    /// persist the finding and then end the process.
     pub fn new(on_first: impl Fn(&str) + Send + Sync + 'static) -> Arc<Damage> {
         Arc::new(Damage { first: OnceLock::new(), on_first: Box::new(on_first) })
     }
 
-    /// Keeps the report and does nothing more: for stores whose owner asks.
+    /// Creates a collector without a callback. The store's owner must poll for the report.
     pub fn unattended() -> Arc<Damage> {
         Damage::new(|_| {})
     }
@@ -38,7 +40,7 @@ impl Damage {
         }
     }
 
-    /// Reports a result that is damage, and passes every result on.
+    /// Returns `result` unchanged, after reporting it if it is a damage error.
     pub fn reporting<T>(&self, result: Result<T, EngineError>) -> Result<T, EngineError> {
         if let Err(EngineError::Damaged(reason)) = &result {
             self.report(reason);

@@ -1,4 +1,4 @@
-//! The engine port.
+//! The storage engine interface.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use crate::{Damage, WriteBatch};
 
-/// A separate key space with its own memory and compaction; all share one write-ahead log.
+/// A column family: a separate key space with its own memtable and compaction. All families share one write-ahead log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
     /// Raft log entries, votes and log metadata.
     Log,
     /// State of all groups.
     State,
-    /// Which replicas this node hosts, and who it is.
+    /// This node's identity and the list of replicas that it hosts.
     Node,
 }
 
@@ -36,19 +36,19 @@ pub struct KeyRange {
     pub to: Vec<u8>,
 }
 
-/// Why an operation did not happen. After `Io` from `sync` the state of the files is unknown: the process must stop.
+/// Error of a storage operation. After `Io` from `sync` the state of the files is unknown, and the process must stop.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum EngineError {
     #[error("storage i/o failed: {0}")]
     Io(String),
-    /// Physical damage: what was read is not what was written. Whoever finds it reports it to [`Engine::damage`].
+    /// Physical corruption: the data read differs from the data written. The finder reports it to [`Engine::damage`].
     #[error("stored data is damaged: {0}")]
     Damaged(String),
-    /// Whole, and not understood: a newer version wrote it, or a bug did. Every replica would hold the same, so it says
-    /// nothing against the store.
+    /// The data is intact but cannot be decoded: a newer version or a bug wrote it. Every replica would hold the same
+    /// data, so the store does not count as damaged.
     #[error("stored data has a form that this version does not know: {0}")]
     Foreign(String),
-    /// A pair that does not belong where it was put into a [`Staging`]: nothing was changed.
+    /// A key put into a [`Staging`] is out of order or out of range. Nothing was changed.
     #[error("a pair cannot be staged: {0}")]
     Misplaced(&'static str),
     #[error("the data folder cannot be opened: {0}")]
@@ -57,7 +57,7 @@ pub enum EngineError {
 
 pub type Pairs<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + 'a>;
 
-/// Reads of one consistent state.
+/// Read access to a consistent state of the store.
 pub trait EngineView: Send + Sync {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
@@ -67,7 +67,7 @@ pub trait EngineView: Send + Sync {
     /// The pairs of a range in descending key order.
     fn scan_back(&self, family: Family, range: KeyRange) -> Pairs<'_>;
 
-    /// As [`scan`](EngineView::scan), for those who read much and only once: it leaves caches to others.
+    /// Same as [`scan`](EngineView::scan), but does not fill the cache. For large one-time reads.
     fn scan_once(&self, family: Family, range: KeyRange) -> Pairs<'_> {
         self.scan(family, range)
     }
@@ -79,8 +79,8 @@ pub trait Engine: EngineView + 'static {
     /// writes, but never for the disk.
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError>;
 
-    /// Returns how far the engine is behind: 0 while it keeps up, and from 1 on it should get no more writes.
-    /// It takes every write all the same: whoever accepts work from others holds it back.
+    /// Returns the write pressure from the flush and compaction backlog: 0 means none, and at 1 or more writes should
+    /// stop. The engine still accepts every write, so callers must apply the backpressure.
     fn pressure(&self) -> f64 {
         0.0
     }
@@ -88,39 +88,42 @@ pub trait Engine: EngineView + 'static {
     /// On return everything written before the call survives a power cut.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Begins to give back the disk space of what was deleted, where that is worth the work. It goes on after the return,
-    /// and reads and writes go on beside it.
+    /// Starts freeing the disk space of deleted data in the background, if there is enough to free. Does not block
+    /// reads or writes.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }
 
-    /// Begins to gather what shall replace all of a range. The range ends where no key of its owner can lie: an engine
-    /// may count the end as part of it when it looks for neighbours.
+    /// Starts staging new contents that will replace `range`. The range's end must not be a valid key of any owner,
+    /// because an engine may treat it as inclusive when it checks for overlaps.
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError>;
 
     /// A view that later writes do not change. Holding one for long keeps old data on disk.
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView>;
 
-    /// Where whoever reads this store reports what cannot be what was written. The engine itself reports what it finds.
+    /// Returns the collector to which readers report corrupt data. The engine reports the corruption that it finds
+    /// itself.
     fn damage(&self) -> &Damage;
 
     /// Counters since the engine was opened.
     fn stats(&self) -> EngineStats;
 }
 
-/// The future contents of a range, gathered aside: invisible until installed, and gone if dropped or after a crash.
+/// Staged new contents of a key range. Invisible until installed, and discarded on drop or after a crash.
 pub trait Staging: Send {
-    /// Adds a pair. Keys ascend and lie in the range; any other is refused, and what was staged before stays as it was.
+    /// Adds a pair. Keys must ascend and be within the range. Any other key is rejected without affecting the staged
+    /// data.
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError>;
 
-    /// Replaces the range with exactly the pairs put. On return that is durable, and so is everything written before the
-    /// call. A reader or a crash finds the whole old range or the whole new one. Views taken before keep the old.
+    /// Atomically replaces the range with the staged pairs. On return they are durable, and so are all earlier writes.
+    /// Readers and crash recovery see either the whole old range or the whole new one. Existing views keep the old one.
     ///
-    /// Nobody else may write to the range meanwhile. After an error the state of the files is unknown, as after `sync`.
+    /// There must be no concurrent writes to the range. After an error the state of the files is unknown, as after a
+    /// failed `sync`.
     fn install(self: Box<Self>) -> Result<(), EngineError>;
 }
 
-/// What the engine did since it was opened, for measurements.
+/// Engine statistics since it was opened.
 #[derive(Debug, Clone, Default)]
 pub struct EngineStats {
     pub syncs: u64,
@@ -132,9 +135,9 @@ pub struct EngineStats {
 #[derive(Debug, Clone)]
 pub struct FamilyStats {
     pub family: Family,
-    /// Puts and deletes, and the bytes of their keys and values.
+    /// Number of puts and deletes. `written_bytes` is the size of their keys and values.
     pub operations: u64,
     pub written_bytes: u64,
-    /// Bytes of the family's live tables on disk.
+    /// Size of the family's live SST files.
     pub table_bytes: u64,
 }

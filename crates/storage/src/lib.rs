@@ -1,8 +1,8 @@
-//! The storage engine that hosts stand on: a port, and the memory engine that simulation and fast tests run.
+//! The storage engine interface that hosts use, and an in-memory engine for simulation and fast tests.
 //!
-//! The port promises what one RocksDB with one write-ahead log gives: a batch is all or nothing, batches keep their
-//! order, and after a crash what is left is a prefix of them that holds everything written before the last `sync`.
-//! This crate must not know Raft, rooms or gRPC. Start with [`engine`].
+//! The interface guarantees what RocksDB with one write-ahead log does: batches are atomic and ordered, and a crash
+//! leaves a prefix of them that includes everything written before the last `sync`. This crate must not know Raft,
+//! rooms or gRPC. Start with [`engine`].
 
 pub mod batch;
 pub mod damage;

@@ -1,12 +1,13 @@
-//! An engine in memory that can crash.
+//! An in-memory engine that can simulate crashes.
 //!
-//! Every key keeps the versions that someone may still ask for: those a live view reads, and those since the last
-//! `sync`, because a crash may take the store back to any of them. The changes that made them stand in one list in
-//! order, so a crash undoes its end and forgetting consumes its front; neither walks the families.
-//! The floor is the oldest sequence still asked for. Invariant: of a key's versions at most the first is at or below
-//! the floor, and a deletion is never the first.
+//! Each key keeps the versions that may still be needed: those that a live view reads, and those since the last `sync`,
+//! because a crash may roll back to any of them. One ordered list records all changes. A crash undoes changes from its
+//! end and garbage collection removes them from its front, so neither scans the families.
 //!
-//! A store that is never synced keeps every change, as a log would.
+//! The *floor* is the oldest sequence number still needed. Invariant: only a key's first version can be at or below the
+//! floor, and the first version is never a deletion.
+//!
+//! A store that is never synced keeps every change.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -21,15 +22,15 @@ use crate::{
     Staging, WriteBatch,
 };
 
-/// Pairs that a scan copies under one lock: enough that the lock costs little, few enough that writers hardly wait.
+/// Number of pairs that a scan copies per lock acquisition. Balances locking cost against blocking writers.
 const SCAN_CHUNK: usize = 128;
 
-/// An [`Engine`] whose disk is memory: data lives as long as the engine, and [`crash`](MemoryEngine::crash) takes
-/// away what was not synced.
+/// An in-memory [`Engine`]. Data lasts as long as the engine, and [`crash`](MemoryEngine::crash) discards unsynced
+/// writes.
 pub struct MemoryEngine {
     store: Mutex<Store>,
     damage: Arc<Damage>,
-    /// In percent.
+    /// Simulated write pressure, in percent.
     pressure: AtomicU32,
 }
 
@@ -44,21 +45,21 @@ impl MemoryEngine {
         MemoryEngine::default()
     }
 
-    /// Loses every batch written since the last `sync`, as a power cut may.
+    /// Discards every batch written since the last `sync`, as a power cut may.
     ///
-    /// Views and scans that began before a crash fail afterwards: their process is gone. The engine itself goes on as
-    /// the next process would find it.
+    /// Views and scans created before the crash fail afterwards. The engine itself remains usable, in the state that a
+    /// restarted process would find.
     pub fn crash(&self) {
         self.crash_keeping(0);
     }
 
-    /// Crashes, but the first `batches` of those written since the last `sync` survive, as the operating system may
-    /// have stored some prefix of them. All of them survive `usize::MAX`, as they do when only the process is killed.
+    /// Simulates a crash that keeps the first `batches` unsynced batches, since the operating system may have stored
+    /// any prefix. `usize::MAX` keeps all of them, as when only the process is killed.
     pub fn crash_keeping(&self, batches: usize) {
         self.store.lock().crash_keeping(batches as u64);
     }
 
-    /// Behaves from now on as an engine that is so far behind.
+    /// Sets the write pressure that the engine reports, in percent.
     pub fn set_pressure(&self, percent: u32) {
         self.pressure.store(percent, Ordering::Relaxed);
     }
@@ -128,16 +129,16 @@ impl Engine for MemoryEngine {
         f64::from(self.pressure.load(Ordering::Relaxed)) / 100.0
     }
 
-    /// Table bytes are 0: there are no tables.
+    /// Returns the statistics. `table_bytes` is 0, since there are no SST files.
     fn stats(&self) -> EngineStats {
         self.store.lock().stats.clone()
     }
 }
 
-/// A batch that is written and synced at once.
+/// Staging for the memory engine: one batch, written and synced on install.
 struct MemoryStaging {
     engine: Arc<MemoryEngine>,
-    /// Crashes before it began: what was gathered does not outlive the next one.
+    /// The store's crash count when staging began. Installing fails after a further crash.
     crashes: u64,
     family: Family,
     order: StagedOrder,
@@ -160,7 +161,7 @@ impl Staging for MemoryStaging {
     }
 }
 
-/// The state after one batch, between two crashes.
+/// Identifies a state of the store by crash count and batch sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Moment {
     crashes: u64,
@@ -206,12 +207,12 @@ struct Scan<'a> {
     moment: Moment,
     family: Family,
     direction: Direction,
-    /// What is not copied yet.
+    /// Bounds of the part of the range that is not copied yet.
     from: Bound<Bytes>,
     to: Bytes,
     chunk: VecDeque<(Bytes, Bytes)>,
     finished: bool,
-    /// Keeps the moment readable where no view does.
+    /// Keeps the scanned versions alive, for a scan that does not belong to a view.
     pin: Option<ScanPin<'a>>,
 }
 
@@ -222,7 +223,7 @@ impl<'a> Scan<'a> {
             moment,
             family,
             direction,
-            // A map refuses an inverted range; a scan of one is empty.
+            // `BTreeMap::range` panics on an inverted range, whereas a scan of one is empty.
             finished: range.from >= range.to,
             from: Bound::Included(range.from.into()),
             to: range.to.into(),
@@ -281,21 +282,21 @@ impl Drop for ScanPin<'_> {
 }
 
 struct Store {
-    /// By family.
+    /// One map for each family.
     families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
-    /// Changes above the floor, oldest first.
+    /// Changes that a crash may undo or a view may not see yet, oldest first.
     changes: VecDeque<Change>,
     /// Sequence of the newest batch; each batch takes the next one.
     written: u64,
-    /// Sequence of the newest batch that a crash leaves.
+    /// Sequence number of the last synced batch.
     synced: u64,
-    /// How many views and scans read each sequence.
+    /// Number of views and scans that read at each sequence number.
     pins: BTreeMap<u64, usize>,
     crashes: u64,
     stats: EngineStats,
 }
 
-/// What one batch did to one key.
+/// Records that one batch changed one key.
 struct Change {
     sequence: u64,
     family: Family,
@@ -319,7 +320,7 @@ impl Versions {
         }
     }
 
-    /// Drops what nobody who reads at `floor` or above can see.
+    /// Drops the versions that are invisible at sequence number `floor` and above.
     fn forget_below(&mut self, floor: u64) {
         let visible = self.0.iter().rposition(|(written, _)| *written <= floor);
         self.0.drain(..visible.unwrap_or(0));
@@ -433,7 +434,7 @@ impl Store {
     }
 
     fn unpin(&mut self, moment: Moment) {
-        // A crash has taken its pins away already.
+        // A crash has already cleared all older pins.
         if moment.crashes != self.crashes {
             return;
         }
@@ -445,7 +446,7 @@ impl Store {
         }
     }
 
-    /// Forgets the versions that nobody can ask for any more.
+    /// Drops the versions that no view, scan or crash can need any more.
     fn forget(&mut self) {
         let oldest_pin = self.pins.first_key_value().map_or(u64::MAX, |(sequence, _)| *sequence);
         let floor = self.synced.min(oldest_pin);
@@ -454,10 +455,10 @@ impl Store {
         }
     }
 
-    /// Amends the versions that a change made, and drops the key when none is left.
+    /// Applies `amend` to the versions of the changed key, and removes the key if none is left.
     fn amend(&mut self, change: Change, amend: impl FnOnce(&mut Versions)) {
         let family = &mut self.families[change.family as usize];
-        // An earlier change of the same key may have taken all of them.
+        // Handling an earlier change of the same key may have removed the key already.
         if let Some(versions) = family.get_mut(&change.key) {
             amend(versions);
             if versions.0.is_empty() {

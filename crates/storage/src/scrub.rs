@@ -1,17 +1,17 @@
-//! Reads a whole store once, so that damage to what nobody asks for is found while its peers are still well.
+//! Scrubs a store: reads all of it once, to find corruption in cold data while other replicas are still healthy.
 //!
-//! An engine checks what it reads; data that lies cold for months is read by nobody. The owner of the store takes a step
-//! now and then. An error ends the reading: damage has been reported to the store by whoever found it.
+//! An engine verifies only the data it reads, and cold data may go unread for months. The store's owner calls `step`
+//! periodically. An error ends the scrub; the engine has already reported any damage.
 
 use crate::{EngineError, EngineView, Family, KeyRange};
 
-/// Above all keys: none begins with this byte.
+/// Upper bound of all keys: no key begins with this byte.
 const END: [u8; 1] = [0xff];
 
-/// How far one reading has come.
+/// Progress of one scrub of a store.
 #[derive(Debug)]
 pub struct Scrub {
-    /// Not begun yet, in order.
+    /// The families that remain to be read, in order.
     families: std::vec::IntoIter<Family>,
     present: Option<(Family, Vec<u8>)>,
     bytes: u64,
@@ -30,7 +30,7 @@ impl Scrub {
         Scrub::default()
     }
 
-    /// Reads about `max_bytes` more; says whether anything is left. Blocks in the engine.
+    /// Reads about `max_bytes` more, and returns true if data remains. Blocks in the engine.
     pub fn step(&mut self, engine: &dyn EngineView, max_bytes: usize) -> Result<bool, EngineError> {
         let Some((family, from)) = self.present.take() else { return Ok(false) };
         let mut read = 0;

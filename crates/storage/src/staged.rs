@@ -1,8 +1,8 @@
-//! Which keys a staging takes: ascending ones, within its range.
+//! Validates staged keys: they must ascend and be within the staged range.
 
 use crate::{EngineError, KeyRange};
 
-/// Watches over the keys put into one staging.
+/// Checks the order and range of the keys put into one staging.
 #[derive(Debug)]
 pub struct StagedOrder {
     range: KeyRange,
@@ -18,7 +18,7 @@ impl StagedOrder {
         &self.range
     }
 
-    /// Takes the next key, unless it is out of place.
+    /// Accepts the next key, or fails if it is out of order or out of range.
     pub fn take(&mut self, key: &[u8]) -> Result<(), EngineError> {
         if key < &self.range.from[..] || key >= &self.range.to[..] {
             return Err(EngineError::Misplaced("a key lies outside the range"));

@@ -1,4 +1,4 @@
-//! What the crash model promises; what every engine promises stands in the engine suite.
+//! Tests the memory engine's crash simulation. Guarantees common to all engines are tested in the engine suite.
 
 use proptest::prelude::*;
 
@@ -216,12 +216,12 @@ fn write(engine: &MemoryEngine, states: &mut Vec<State>, step: &Step) {
 }
 
 proptest! {
-    /// What is left is a state that was there since the last sync, the one that was asked for, whatever views
-    /// came and went.
+    /// A crash restores the state after the requested number of unsynced batches, regardless of which views were
+    /// created or dropped.
     #[test]
     fn a_crash_goes_back_to_the_state_after_the_kept_batches(steps in prop::collection::vec(step(), 1..80)) {
         let engine = Arc::new(MemoryEngine::new());
-        // From the synced state on, one for each batch.
+        // The expected states: the synced one, then one for each later batch.
         let mut states = vec![State::new()];
         let mut views: VecDeque<(Arc<dyn EngineView>, State)> = VecDeque::new();
         for step in &steps {
