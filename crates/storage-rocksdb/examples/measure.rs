@@ -1,5 +1,5 @@
-//! Measures what a host waits for: staging and installing a large state, opening a store that holds it, and reading all
-//! of it once. Give it a folder on the disk in question; it leaves nothing there.
+//! Measures how long it takes to stage and install a large state, to open a store that holds it, and to read all of it
+//! once. Takes a folder on the disk under test and leaves nothing in it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
 const VALUE_BYTES: usize = 1_000;
 const MIB: u64 = 1 << 20;
 
-/// What a host appends to the log between two flushes, to be replayed at the next start.
+/// Amount of log that a host appends between two flushes, which the next start must replay.
 const LOG_MIB: u64 = 64;
 
 fn main() -> Result<(), EngineError> {
@@ -64,7 +64,7 @@ fn append(engine: &RocksEngine, size_mib: u64) -> Result<(), EngineError> {
     engine.sync()
 }
 
-/// Half of it compresses, as text does.
+/// Returns a value of which half is compressible, like text.
 fn value(number: u64) -> Vec<u8> {
     let mut seed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut value = vec![b'x'; VALUE_BYTES];

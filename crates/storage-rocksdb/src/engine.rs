@@ -1,11 +1,12 @@
-//! The database as an [`Engine`].
+//! Implements [`Engine`] on RocksDB.
 //!
-//! A batch goes to RocksDB, which keeps it in memtables, and to the write-ahead log ([`wal`]), both in one turn: so both
-//! have one order. Beside each batch RocksDB gets the number of its record ([`progress`]). The memtables of all families are
-//! flushed together ([`flush`]), so SST files hold everything up to one record, and a start applies the records behind it.
+//! A batch is written to RocksDB's memtables and to our write-ahead log ([`wal`]) under one lock, so both see the same
+//! order. With each batch RocksDB also stores its WAL record number ([`progress`]). The memtables of all column
+//! families are flushed together ([`flush`]), so the SST files hold everything up to one record, and startup replays
+//! the later records.
 //!
-//! Invariant: a write waits for other writes and for nothing else: no flush, no compaction, no sync. What clients send is
-//! slowed before it gets here, by [`Engine::pressure`].
+//! Invariant: a write waits only for other writes, never for a flush, compaction or sync. Clients are throttled
+//! earlier, based on [`Engine::pressure`].
 
 mod flush;
 mod progress;
@@ -33,12 +34,12 @@ use crate::staging::{RocksStaging, StagingFolder};
 use crate::synced_sequence::{Synced, SyncedSequence};
 use crate::wal::{self, Wal};
 
-/// Deletions in a memtable that are worth a flush when space is given back.
+/// Minimum number of deletions in a memtable for which `reclaim` starts a flush.
 const RECLAIMED_DELETIONS: u64 = 512;
 
-/// Of a record in RocksDB's batch: its kind, its family and two lengths, where keys and values are small.
+/// Overhead of one operation in a RocksDB batch: its kind, column family and two lengths, for small keys and values.
 const RECORD_OVERHEAD_BYTES: usize = 5;
-/// Of a batch: sequence number and count.
+/// Size of a RocksDB batch header: sequence number and count.
 const BATCH_OVERHEAD_BYTES: usize = 12;
 
 /// One node's database.
@@ -48,26 +49,26 @@ pub struct RocksEngine {
     pub(crate) cache: Cache,
     pub(crate) staging: StagingFolder,
     wal: Wal,
-    /// Without a log of RocksDB's own.
+    /// Write options that disable RocksDB's own WAL.
     write_options: WriteOptions,
-    /// Start of the log's present segment. Locked while a segment is ended.
+    /// Time at which the current WAL segment began. Locked while switching segments.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
-    /// RocksDB refused a write, whose record the log has all the same.
+    /// True after RocksDB rejected a write whose record is already in the WAL.
     failed: AtomicBool,
     synced: Mutex<SyncedMark>,
     damage: Arc<Damage>,
     syncs: AtomicU64,
     wal_bytes: AtomicU64,
-    /// By family.
+    /// Write counters for each column family.
     written: [Written; Family::ALL.len()],
 }
 
-/// The record of what is synced, and where the next one is taken from.
+/// The file that records the synced position, and the manifest tracker used to update it.
 struct SyncedMark {
     record: SyncedSequence,
     manifest: Manifest,
-    /// The tables' version that the manifest was looked at for.
+    /// RocksDB's super version number when the manifest was last read.
     version: Option<u64>,
 }
 
@@ -78,7 +79,7 @@ struct Written {
 }
 
 impl RocksEngine {
-    /// Whether there is a database in `folder`; opening would make one where there is none.
+    /// True if `folder` contains a database. Unlike `open`, never creates one.
     pub fn exists(folder: &Path) -> Result<bool, EngineError> {
         match manifest::has_database(folder) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
@@ -86,11 +87,11 @@ impl RocksEngine {
         }
     }
 
-    /// Opens the database in `folder`, or makes one there.
+    /// Opens the database in `folder`, or creates one there.
     ///
-    /// Fails with [`EngineError::Damaged`] when the database is not the one that was synced: its log, manifest or tables
-    /// lost something or fail their checksums. Such a folder must not be used again, and the node's replicas need new
-    /// ids. Any other error says nothing against the folder's contents.
+    /// Fails with [`EngineError::Damaged`] if its WAL, manifest or SST files lost synced data or fail their checksums.
+    /// Such a folder must not be used again, and the node's replicas need new ids. Other errors do not imply that the
+    /// folder's contents are damaged.
     pub fn open(folder: &Path, options: RocksOptions, damage: Arc<Damage>) -> Result<Self, EngineError> {
         check_processor()?;
         std::fs::create_dir_all(folder)
@@ -111,7 +112,7 @@ impl RocksEngine {
         })?;
         record.check(records)?;
         flush::flush_all(&db, &FlushOptions::default()).map_err(|error| failed(&error))?;
-        // Only the process that holds the database may empty it.
+        // Empty the staging folder only now that this process holds the database lock.
         let staging = StagingFolder::emptied(folder)?;
         let manifest = Manifest::follow(folder)
             .map_err(|error| EngineError::Io(format!("the manifest in {}: {error}", folder.display())))?;
@@ -131,7 +132,7 @@ impl RocksEngine {
             wal_bytes: AtomicU64::new(0),
             written: Default::default(),
         };
-        // From here on the manifest that opening has just written is known.
+        // Record the manifest that RocksDB has just written while opening.
         engine.record_synced(records)?;
         Ok(engine)
     }
@@ -140,7 +141,7 @@ impl RocksEngine {
         self.db.cf_handle(family.name()).expect("every family was opened")
     }
 
-    /// Says what an error of RocksDB means, and reports it if that is damage.
+    /// Converts a RocksDB error, and reports it as damage if it is.
     pub(crate) fn failed(&self, error: &rocksdb::Error) -> EngineError {
         let error = failed(error);
         if let EngineError::Damaged(reason) = &error {
@@ -149,7 +150,7 @@ impl RocksEngine {
         error
     }
 
-    /// Notes that the first `sequence` records of the log are synced, and how far the manifest reaches.
+    /// Records that the first `sequence` WAL records are synced, together with the manifest's current length.
     pub(crate) fn record_synced(&self, sequence: u64) -> Result<(), EngineError> {
         let failed = |error| EngineError::Io(format!("recording what is synced: {error}"));
         let mut synced = self.synced.lock();
@@ -162,8 +163,8 @@ impl RocksEngine {
         synced.record.record(Synced { sequence, manifest }).map_err(failed)
     }
 
-    /// A number that rises with each change of the tables: what the manifest lists. Looking at its file costs more, and
-    /// there may be a thousand syncs a second.
+    /// Returns a number that increases whenever the set of SST files changes. This is cheaper than checking the
+    /// manifest file, which matters at a thousand syncs a second.
     fn version(&self) -> Result<u64, EngineError> {
         let version = |family| self.db.property_int_value_cf(self.family(family), CURRENT_SUPER_VERSION_NUMBER);
         let versions = Family::ALL.into_iter().map(|family| Ok(version(family)?.unwrap_or_default()));
@@ -178,7 +179,7 @@ impl RocksEngine {
             match operation {
                 Operation::Put { family, key, value } => writes.put_cf(&families[family as usize], key, value),
                 Operation::Delete { family, key } => writes.delete_cf(&families[family as usize], key),
-                // RocksDB takes an inverted range for an error; the port says that it holds nothing.
+                // RocksDB rejects an inverted range, whereas `Engine` defines it as empty.
                 Operation::DeleteRange { from, to, .. } if from >= to => {}
                 Operation::DeleteRange { family, from, to } => {
                     writes.delete_range_cf(&families[family as usize], from, to);
@@ -218,7 +219,7 @@ impl Engine for RocksEngine {
         let mut writes = self.translated(&batch);
         let bytes = writes.size_in_bytes();
         let mut tail = self.wal.turn();
-        // Within the turn: a write behind one that RocksDB refused would leave a hole.
+        // Check under the WAL lock: a write after one that RocksDB rejected would leave a gap.
         self.check_usable()?;
         let number = self.wal.add(&mut tail, writes.data());
         progress::add(&mut writes, number);
@@ -244,8 +245,9 @@ impl Engine for RocksEngine {
         self.measured_pressure()
     }
 
-    /// Deletions are small, so those of much data can stay in a memtable for good, where no compaction sees them. In an SST
-    /// file of their own they are compacted at once with what they delete ([`RocksOptions::state_deleted_part`]).
+    /// Flushes the state memtable if it holds many tombstones. Tombstones are small and could stay there indefinitely,
+    /// unseen by compaction. Once flushed, they trigger a compaction with the data they delete
+    /// ([`RocksOptions::state_deleted_part`]).
     fn reclaim(&self) -> Result<(), EngineError> {
         let state = self.family(Family::State);
         let deletions = self.db.property_int_value_cf(state, NUM_DELETES_ACTIVE_MEM_TABLE);
@@ -274,7 +276,7 @@ impl Engine for RocksEngine {
         };
         let families = Family::ALL.map(|family| {
             let written = &self.written[family as usize];
-            // What the store keeps about itself counts as the node's.
+            // The engine's own bookkeeping counts towards the node family.
             let own_bytes = if family == Family::Node { file_bytes(progress::family(&self.db)) } else { 0 };
             FamilyStats {
                 family,
@@ -292,15 +294,16 @@ impl Engine for RocksEngine {
 }
 
 impl Drop for RocksEngine {
-    /// Leaves a log that holds nothing: version 0.1.0 applies all of it again, also over a range that was replaced since.
+    /// Flushes and leaves an empty WAL. After a downgrade, version 0.1.0 would replay the whole WAL, even over a range
+    /// that was replaced since.
     fn drop(&mut self) {
-        // What cannot be done now the next start does.
+        // Errors are ignored, because the next start recovers from the WAL.
         let _ = self.sync().and_then(|()| self.flush()).and_then(|()| self.wal.close());
     }
 }
 
-/// Refuses the processors that version 0.1.0 refuses, whose RocksDB was built for these instructions. Today only the checksums
-/// of the log use one of them, and do without it where it is missing.
+/// Rejects the same CPUs as version 0.1.0, whose RocksDB build required these instructions. Today only the WAL
+/// checksums use one of them, and they have a fallback.
 fn check_processor() -> Result<(), EngineError> {
     #[cfg(target_arch = "x86_64")]
     if !(is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")) {

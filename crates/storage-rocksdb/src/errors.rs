@@ -1,9 +1,9 @@
-//! What RocksDB's errors say about the store: damage, a disk that fails, or a folder that is not for us.
+//! Classifies RocksDB errors as damage, an I/O failure, or a folder that cannot be opened.
 //!
-//! Damage condemns a store for good, so it is never guessed. A checksum that fails, a file that is too short and a file
-//! that is gone are damage. A disk that answers with an error may answer better after a restart, and a full one has lost
-//! nothing. RocksDB has no kind of its own for a missing file, and calls some failures of the disk corruption: these are
-//! told apart by the messages that its `io_posix.cc` makes from `errno`.
+//! Damage makes a store permanently unusable, so it is reported only when certain: a wrong checksum, a truncated file
+//! or a missing file. A disk with I/O errors may recover after a restart, and a full disk has lost nothing. RocksDB has
+//! no error kind for a missing file and reports some disk failures as corruption, so these cases are recognized by the
+//! messages that its `io_posix.cc` builds from `errno`.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use rocksdb::ErrorKind;
 /// `ENOENT`. A file is missing that the manifest names, or the folder is gone.
 const MISSING: &str = "No such file or directory";
 
-/// `errno` of a disk or a system that fails, as it is spelled inside an error of another kind.
+/// `errno` messages of disk or system failures, which RocksDB may embed in a corruption error.
 const FAILURES: [&str; 6] = [
     "Input/output error",
     "No space left on device",
@@ -23,7 +23,7 @@ const FAILURES: [&str; 6] = [
     "Cannot allocate memory",
 ];
 
-/// What an error of an open database means.
+/// Converts an error from an open database.
 pub fn failed(error: &rocksdb::Error) -> EngineError {
     match is_damage(error) {
         true => EngineError::Damaged(error.to_string()),
@@ -31,7 +31,7 @@ pub fn failed(error: &rocksdb::Error) -> EngineError {
     }
 }
 
-/// What an error of opening the database in `folder` means.
+/// Converts an error from opening the database in `folder`.
 pub fn open_failed(folder: &Path, error: &rocksdb::Error) -> EngineError {
     let folder = folder.display();
     let message = error.as_ref();
@@ -57,7 +57,7 @@ fn is_damage(error: &rocksdb::Error) -> bool {
     }
 }
 
-/// A lock that another holds; one that cannot even be opened is the folder's fault.
+/// True if the message says that the lock file is already held. A lock file that cannot be opened is a different error.
 fn is_locked(message: &str) -> bool {
     message.contains("While lock file") || message.contains("lock hold by current process")
 }

@@ -1,9 +1,9 @@
-//! The engine port on RocksDB: one database a node, one column family for each of the port's families, and a write-ahead
-//! log of our own for all of them.
+//! Implements the storage engine on RocksDB: one database per node, one column family per engine family, and our own
+//! write-ahead log (WAL) for all of them.
 //!
-//! Only this crate names RocksDB, and only what runs or measures real processes depends on it. It must not know what
-//! the keys mean. Start with [`engine`]; [`options`] says how the database is sized, `errors` which errors are damage,
-//! `wal` is the log, `synced_sequence` and `manifest` say how a store that lost synced writes is recognised, `staging` how a range is replaced.
+//! Only this crate uses RocksDB, and only crates that run or measure real processes depend on it. It must not know what
+//! the keys mean. Start with [`engine`]. [`options`] sizes the database, `errors` decides which errors are damage,
+//! `wal` is the log, `synced_sequence` and `manifest` detect lost synced writes, and `staging` replaces a key range.
 
 pub mod engine;
 mod errors;

@@ -1,9 +1,9 @@
-//! Knows how much of the database's manifest was whole, so that a shorter or another one is noticed.
+//! Tracks the synced length of RocksDB's manifest, to detect a truncated or replaced one.
 //!
-//! The manifest lists the tables and logs that make up the database; RocksDB appends to it and syncs each record. Damage
-//! in its middle is found by RocksDB. But a manifest that ends early, or whose damaged record claims to be longer than
-//! the file, reads like one whose last write was cut off: its records, and the tables they name, vanish without an
-//! error. So the length that was synced and a checksum over it are kept elsewhere.
+//! The manifest lists the database's SST files and logs; RocksDB appends to it and syncs each record. RocksDB detects
+//! corruption in the middle. But a truncated manifest, or one whose corrupt record claims to extend past the end of the
+//! file, looks like a torn last write: its records and their SST files vanish without an error. So the synced length
+//! and a checksum are kept in a separate file.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,17 +14,17 @@ use conclave_storage::EngineError;
 
 use crate::wal;
 
-/// Names the manifest in use.
+/// RocksDB's file that names the manifest in use.
 const CURRENT: &str = "CURRENT";
 const PREFIX: &str = "MANIFEST-";
 
-/// The first of a new database, which may be there before `CURRENT` is.
+/// Number of a new database's first manifest, which may exist before `CURRENT` does.
 const FIRST: u64 = 1;
 
 /// Bytes read at once while a checksum is taken.
 const READ_BYTES: usize = 64 << 10;
 
-/// A beginning of one manifest.
+/// Identifies a prefix of one manifest by file number, length and checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ManifestMark {
     pub number: u64,
@@ -32,7 +32,7 @@ pub struct ManifestMark {
     pub checksum: u32,
 }
 
-/// The manifest in use, followed as it grows.
+/// Tracks the length and checksum of the current manifest as it grows.
 pub struct Manifest {
     folder: PathBuf,
     /// Inode of `CURRENT`, which is replaced when another manifest takes over.
@@ -45,26 +45,26 @@ impl Manifest {
     /// Follows the manifest of an open database, from its beginning.
     pub fn follow(folder: &Path) -> io::Result<Manifest> {
         let current = fs::metadata(folder.join(CURRENT))?.ino();
-        // The name is certain before anything refers to what it names.
+        // Sync the folder, so that `CURRENT` is durable before its manifest number is recorded elsewhere.
         File::open(folder)?.sync_all()?;
         let number = in_use(folder)?.ok_or_else(|| io::Error::other("CURRENT names no manifest"))?;
         let file = File::open(path(folder, number))?;
         Ok(Manifest { folder: folder.to_owned(), current, file, mark: ManifestMark { number, ..Default::default() } })
     }
 
-    /// The manifest as far as it was marked last.
+    /// Returns the result of the last `mark` call.
     pub fn known(&self) -> ManifestMark {
         self.mark
     }
 
-    /// The manifest as far as it reaches now, synced.
+    /// Syncs the manifest and returns its current length and checksum.
     pub fn mark(&mut self) -> io::Result<ManifestMark> {
         if fs::metadata(self.folder.join(CURRENT))?.ino() != self.current {
             *self = Manifest::follow(&self.folder)?;
         }
         let length = self.file.metadata()?.len();
         if length > self.mark.length {
-            // RocksDB may be about to sync this itself; the mark must not be on disk before it is.
+            // RocksDB may not have synced these bytes yet, and they must be durable before their length is recorded.
             self.file.sync_data()?;
             self.mark.checksum = checksum(&self.file, self.mark.length..length, self.mark.checksum)?;
             self.mark.length = length;
@@ -73,7 +73,8 @@ impl Manifest {
     }
 }
 
-/// Compares the manifest in use with what is known of it. A newer one is not known, and not doubted.
+/// Checks the current manifest against the recorded length and checksum. A manifest with a higher number is accepted
+/// unchecked.
 pub fn check(folder: &Path, mark: &ManifestMark) -> Result<(), EngineError> {
     let failed = |error: io::Error| EngineError::Io(format!("the manifest in {}: {error}", folder.display()));
     let Some(number) = in_use(folder).map_err(failed)? else {
@@ -102,7 +103,7 @@ pub fn check(folder: &Path, mark: &ManifestMark) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Whether the folder holds a database, or had one: files that appear only once `CURRENT` exists.
+/// True if the folder holds or once held a database, judging by files that appear only after `CURRENT` exists.
 pub fn has_database(folder: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();

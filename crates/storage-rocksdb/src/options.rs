@@ -1,7 +1,7 @@
-//! How the database is sized and tuned.
+//! Sizing and tuning of RocksDB.
 //!
-//! The defaults are for a host that has 1 GiB of memory and two cores. RocksDB gets 200 MiB, and up to 400 while flushes
-//! are behind.
+//! The defaults suit a host with 1 GiB of memory and two cores. RocksDB uses 200 MiB, and up to 400 MiB while flushes
+//! lag.
 
 use std::time::Duration;
 
@@ -15,21 +15,22 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 const GIB: u64 = 1024 * MIB as u64;
 
-/// Files of RocksDB's own diagnostic log, and the size of each.
+/// Number of files kept of RocksDB's diagnostic log, and the size of each.
 const DIAGNOSTIC_FILES: usize = 4;
 const DIAGNOSTIC_FILE_BYTES: usize = 4 * MIB;
 
-/// A size of one memtable that is never reached: each segment of the log begins a flush. RocksDB's greatest.
+/// RocksDB's maximum memtable size. Never reached, because each WAL segment starts a flush.
 const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
-/// Numbers of memtables and of L0 files that are never reached. RocksDB has all writers wait from such numbers on, and
-/// whoever begins a flush; what slows clients here is [`RocksOptions::slowdown_files`].
+/// Limits on memtables and L0 files, set so high that RocksDB never stalls writes or manual flushes. Clients are
+/// throttled by [`RocksOptions::slowdown_files`] instead.
 const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
-/// Two such segments are in memtables while the first is flushed, and must stay below [`RocksOptions::slowdown_bytes`].
+/// Factor by which a segment may exceed its size limit before it reaches the minimum age. Two such segments are in
+/// memtables during a flush, and must stay below [`RocksOptions::slowdown_bytes`].
 const YOUNG_SEGMENT_FACTOR: u64 = 5;
 
-/// Refill period of the limit on flushes and compactions, in microseconds.
+/// Refill period of the rate limiter for flushes and compactions, in microseconds.
 const BACKGROUND_TURN_US: i64 = 10_000;
 
 /// Settings of one database. Sizes are bytes.
@@ -37,48 +38,56 @@ const BACKGROUND_TURN_US: i64 = 10_000;
 pub struct RocksOptions {
     /// Block cache of all families; index, filter and memtables are charged to it. Default 192 MiB.
     pub block_cache_bytes: usize,
-    /// Length of a segment of the write-ahead log at which the next one begins, and a flush with it. Default 16 MiB.
+    /// Size of a WAL segment at which the next segment and a flush are started. Default 16 MiB.
     ///
-    /// Small files are recycled soon, and so is memory, which is what makes them cheap (docs/adr/0022).
+    /// Small segments are cheap because their files and memory are recycled soon (docs/design/storage.md).
     pub lap_bytes: u64,
-    /// Age below which a segment goes on beyond that length, up to five times as long. Default 500 ms.
+    /// Minimum age of a WAL segment. A newer segment may grow to five times the size limit. Default 500 ms.
     ///
-    /// Log entries and items that are consumed at once are deleted within some tens of milliseconds. A flush skips what is
-    /// deleted, so a segment must last much longer than that, also when large items fill it quickly.
+    /// Log entries and immediately consumed items are deleted within tens of milliseconds. A flush skips deleted data,
+    /// so a segment must last much longer than that, even when large items fill it quickly.
     pub min_segment_age: Duration,
-    /// L0 files of the log and of the node family at which they are compacted. Default 8.
+    /// Number of L0 files that triggers compaction of the log and node families. Default 8.
     ///
-    /// The usual 4 compacts twice as often, each time with all that is below: a third of a busy host's processor.
+    /// RocksDB's default of 4 compacts twice as often, each time with all lower levels, which cost a third of a busy
+    /// host's CPU.
     pub young_files: i32,
-    /// The same for the state family. Default 40: each compaction writes all newer state again, which with a fifth of that
-    /// took a seventh of the sends that two cores do. A read asks the filters of so many files at most.
+    /// Number of L0 files that triggers compaction of the state family. Default 40.
+    ///
+    /// Each compaction rewrites all recent state; a trigger of 8 cost a seventh of the send throughput on two cores. A
+    /// read checks the bloom filters of at most this many L0 files.
     pub state_young_files: i32,
-    /// Backlogs from which on clients are slowed, and at which they are refused: L0 files of all families, bytes in
-    /// memtables, and bytes that wait for compaction. Default 200 and 600 files, 192 and 352 MiB, 32 and 128 GiB.
+    /// Thresholds at which clients are throttled (`slowdown_`) and rejected (`stop_`):
+    /// - L0 files of all families: default 200 and 600
+    /// - bytes in memtables: default 192 and 352 MiB
+    /// - bytes pending compaction: default 32 and 128 GiB
     pub slowdown_files: i32,
     pub stop_files: i32,
     pub slowdown_bytes: u64,
     pub stop_bytes: u64,
     pub slowdown_compaction_bytes: u64,
     pub stop_compaction_bytes: u64,
-    /// State keys share this many leading bytes when they belong together; filters know the prefix. Default 13.
+    /// Length of the prefix that related state keys share, used for prefix bloom filters. Default 13.
     pub state_prefix_bytes: usize,
-    /// Part of a state file's keys that are deletions from which it is compacted early, 0 to 1. Default 0.5.
+    /// Fraction of tombstones, 0 to 1, at which a state SST file is compacted early. Default 0.5.
     ///
-    /// Of the whole file, not of any stretch in it: a host that only takes sends deletes the outcomes it need not repeat
-    /// any more, which lie together, and each of its files was compacted at once with all the state there was.
+    /// The fraction applies to the whole file, not to a window within it. A host that only handles sends deletes runs
+    /// of adjacent stored retry results, and with a window each of its files was compacted at once with all existing
+    /// state.
     pub state_deleted_part: f64,
-    /// SST files are handed to the disk in steps of this size while they are written. Default 256 KiB: a sync of the log
-    /// waits for the step before it.
+    /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB: small, because
+    /// a WAL sync waits for the preceding step.
     pub bytes_per_sync: u64,
-    /// Upper bound of what flush and compaction write in a second, flushes first. Default `None`: a bound below what
-    /// arrives stops a host sooner or later.
+    /// Rate limit for flush and compaction writes, with flushes served first. Default `None`, because a limit below the
+    /// incoming write rate eventually stalls the host.
     pub background_bytes_per_second: Option<usize>,
     /// Threads of flush and compaction together, a quarter of them for flushes. Default 4.
     pub background_jobs: i32,
-    /// Pairs of a staging up to this size become one write instead of a file. Default 1 MiB: up to there it is faster.
+    /// Staged data up to this size is written as one batch instead of an SST file. Default 1 MiB, below which a batch
+    /// is faster.
     pub staged_write_bytes: usize,
-    /// Size at which a staged file is closed and the next begun; larger files once there are sixteen. Default 64 MiB.
+    /// Size at which a staged SST file is closed and the next one started. The limit grows after sixteen files. Default
+    /// 64 MiB.
     pub staged_file_bytes: u64,
     /// Open SST files; -1 keeps all open, so that reads never pay for opening. Default -1.
     pub max_open_files: i32,
@@ -118,22 +127,22 @@ impl RocksOptions {
     }
 
     pub(crate) fn database(&self, cache: &Cache) -> Options {
-        // Each step of a file waits for the one before: else the disk has many of them before a sync of the log. The
-        // binding has no function for it.
+        // Make each incremental sync of an SST file wait for the previous one, or many would queue up ahead of a WAL
+        // sync. The Rust binding has no setter for this option.
         let mut options = Options::default()
             .get_options_from_string("strict_bytes_per_sync=true")
             .expect("RocksDB has had this option for years");
         options.set_env(&background_env());
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        // The default too. A store that reads on past what it cannot check would serve wrong bytes.
+        // This is also RocksDB's default. A store that ignores failed checks would serve wrong data.
         options.set_paranoid_checks(true);
         options.set_bytes_per_sync(self.bytes_per_sync);
         options.set_max_background_jobs(self.background_jobs);
         options.set_max_open_files(self.max_open_files);
-        // One flush for all families: what it leaves is a beginning of what was written.
+        // Flush all column families atomically, so that the SST files hold a prefix of the writes.
         options.set_atomic_flush(true);
-        // Only for what it charges to the cache.
+        // Used only to charge memtable memory to the block cache.
         let memory = WriteBufferManager::new_write_buffer_manager_with_cache(UNREACHED_BYTES, false, cache.clone());
         options.set_write_buffer_manager(&memory);
         if let Some(rate) = self.background_bytes_per_second {
@@ -152,7 +161,7 @@ impl RocksOptions {
         ColumnFamilyDescriptor::new(family.name(), self.tables_of(family, cache))
     }
 
-    /// The family of the last record's number, see `engine::progress`.
+    /// Returns the column family that stores the last WAL record number; see `engine::progress`.
     pub(crate) fn progress_family(&self) -> ColumnFamilyDescriptor {
         let mut options = Options::default();
         options.set_level_zero_file_num_compaction_trigger(self.young_files);
@@ -160,15 +169,16 @@ impl RocksOptions {
         ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options)
     }
 
-    /// Returns the options of a family's SST files, which the database writes or a staging.
+    /// Returns the options for a family's SST files, both those that RocksDB writes and staged ones.
     pub(crate) fn tables_of(&self, family: Family, cache: &Cache) -> Options {
         let mut options = Options::default();
-        // Also at the bottom, where most of a small store is: there zstd took a tenth of a busy host's processor.
+        // Use LZ4 for the bottom level too. It holds most of a small store, and zstd there cost a tenth of a busy
+        // host's CPU.
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_bottommost_compression_type(DBCompressionType::Lz4);
         options.set_level_zero_file_num_compaction_trigger(self.young_files);
         let mut tables = tables(cache);
-        // The others are read in runs from known keys, so filters would not be asked.
+        // Only the state family needs bloom filters: the others are scanned from known keys.
         if family == Family::State {
             self.tune_state(&mut options);
             tables.set_bloom_filter(10.0, false);
@@ -186,8 +196,8 @@ impl RocksOptions {
     }
 }
 
-/// Flushes and compactions of all hosts of a shard begin at the same time. What serves clients has the processor first: in
-/// `cargo xtask bench sustained 1KiBx64` the p99 at 70% of the highest rate is half as long with it.
+/// Returns an environment that runs flushes and compactions at low CPU priority, since they start at the same time on
+/// all hosts of a shard. This halves the p99 latency at 70% of the peak rate in `cargo xtask bench sustained 1KiBx64`.
 fn background_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();
@@ -195,7 +205,7 @@ fn background_env() -> Env {
     env
 }
 
-/// RocksDB neither flushes by itself nor has writers wait.
+/// Disables RocksDB's automatic flushes and its write stalls.
 fn without_stalls(options: &mut Options) {
     options.set_write_buffer_size(UNREACHED_BYTES);
     options.set_max_write_buffer_number(UNREACHED_MEMTABLES);
@@ -206,7 +216,7 @@ fn without_stalls(options: &mut Options) {
     options.set_hard_pending_compaction_bytes_limit(no_limit);
 }
 
-/// Index and filters live in the cache, so that its size bounds them too; those of young files stay there.
+/// Index and filter blocks are kept in the block cache, so its size bounds them too. Those of L0 files are pinned.
 fn tables(cache: &Cache) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_block_cache(cache);

@@ -1,15 +1,14 @@
-//! Ranges replaced by table files that are built aside and taken in at once.
+//! Replaces a key range atomically by building SST files separately and ingesting them.
 //!
-//! Each file covers a part of the range and holds a tombstone over exactly that part; together the parts are the whole
-//! range, and they never overlap. The database takes all files in by one record of its manifest, so readers, a crash and
-//! a power cut find the old range or the new one. A tombstone hides older pairs and not those of its own file.
+//! Each file covers one part of the range and holds a range tombstone for exactly that part. The parts do not overlap
+//! and together cover the range. RocksDB ingests all files with one manifest record, so readers and crash recovery see
+//! either the old range or the new one. A tombstone hides older keys, but not those in its own file.
 //!
-//! What is small is written as one batch instead: that is faster and makes no file.
+//! A small range is written as one batch instead, which is faster and creates no file.
 //!
-//! Everything written before is flushed first. The manifest is synced with the new files, so without that an installation
-//! could outlive earlier writes of others, votes among them, and the store would no longer be a beginning of what was
-//! written; and what the log still had of the range would be applied again over the new files. After a crash the folder
-//! holds files that nobody names; it is emptied when the store opens.
+//! All earlier writes are flushed first, for two reasons. The ingestion is synced, so it could otherwise survive a
+//! crash that loses earlier writes, such as votes. And WAL records for the range would be replayed over the new files.
+//! Files that a crash leaves in the staging folder are deleted when the store opens.
 
 use std::fs;
 use std::io;
@@ -26,23 +25,24 @@ use crate::RocksEngine;
 
 const FOLDER_NAME: &str = "staging";
 
-/// Files of one installation before they grow: each costs about half a millisecond while it is taken in.
+/// Number of staged files after which the file size limit grows. Ingesting a file takes about half a millisecond.
 const FILES: u64 = 16;
 
-/// How often a flush and an installation without one are tried before writers are stopped for it. Another writer's pairs
-/// beside the range can make one more flush necessary; two were never seen.
+/// Number of attempts to flush and then ingest without blocking writers, before a blocking flush is allowed. Concurrent
+/// writes near the range can force one more flush; two were never observed.
 const FLUSH_ATTEMPTS: usize = 3;
 
-/// Where tables are built: inside the store's folder, so that taking them in is a link and not a copy.
+/// Folder in which SST files are built. It is inside the store's folder, so that ingestion links the files instead of
+/// copying them.
 pub struct StagingFolder {
     path: PathBuf,
-    /// Makes one installation at a time.
+    /// Serializes ingestions.
     installing: Mutex<()>,
     next: AtomicU64,
 }
 
 impl StagingFolder {
-    /// The folder of a store, without what a crash left there.
+    /// Returns the store's staging folder, after deleting any files that a crash left in it.
     pub fn emptied(store: &Path) -> Result<StagingFolder, EngineError> {
         let path = store.join(FOLDER_NAME);
         match fs::remove_dir_all(&path) {
@@ -70,7 +70,7 @@ pub struct RocksStaging {
 }
 
 enum Gathered {
-    /// The deletion of the range, and the pairs so far.
+    /// A batch with the range deletion and the key-value pairs so far.
     Batch(WriteBatch),
     Files(Files),
 }
@@ -126,7 +126,7 @@ impl RocksEngine {
         options.set_move_files(true);
         let mut ingested = Ok(());
         for attempt in 0..=FLUSH_ATTEMPTS {
-            // Pairs of the range in a memtable would have to be flushed while all writers wait.
+            // Flush first: if a memtable overlapped the range, ingestion would flush it while blocking all writers.
             self.flush()?;
             options.set_allow_blocking_flush(attempt == FLUSH_ATTEMPTS);
             ingested = self.db.ingest_external_file_cf_opts(self.family(family), &options, paths.clone());
@@ -135,7 +135,7 @@ impl RocksEngine {
             }
         }
         ingested.map_err(|error| self.failed(&error))?;
-        // The manifest has grown, and what it gained is not to be lost unnoticed.
+        // Record the manifest's new length, so that losing the ingestion would be detected.
         self.record_synced(0)
     }
 }
@@ -145,7 +145,7 @@ fn needs_flush(error: &rocksdb::Error) -> bool {
 }
 
 self_cell!(
-    /// A writer and the options it was made with, which it reads until it is finished.
+    /// An SST file writer together with its options, which must outlive it.
     struct TableWriter {
         owner: Options,
         #[covariant]
@@ -153,7 +153,7 @@ self_cell!(
     }
 );
 
-/// Table files under construction, removed when dropped; those that were taken in live on in the database's folder.
+/// SST files under construction, deleted on drop. Ingested files remain in the database's folder.
 struct Files {
     folder: PathBuf,
     family: Family,
@@ -168,7 +168,7 @@ struct OpenFile {
     writer: TableWriter,
 }
 
-/// A finished file and the part of the range it stands for.
+/// A finished SST file and the part of the key range that it covers.
 struct ClosedFile {
     part: KeyRange,
     path: PathBuf,
@@ -199,7 +199,7 @@ impl Files {
     fn open(&mut self, engine: &RocksEngine, from: &[u8]) -> Result<(), EngineError> {
         let path = self.folder.join(format!("{:06}.sst", self.closed.len()));
         let mut options = engine.options.tables_of(self.family, &engine.cache);
-        // The sync at the end of the file then has little left to do.
+        // Sync incrementally, so that the file's final sync is short.
         options.set_bytes_per_sync(engine.options.bytes_per_sync);
         let writer = TableWriter::new(options, |options| SstFileWriter::create(options));
         let opened = writer.with_dependent(|_, writer| writer.open(&path));
@@ -208,7 +208,7 @@ impl Files {
         Ok(())
     }
 
-    /// Ends the open file, which stands for everything up to `to`. Synced on return.
+    /// Finishes and syncs the open file, which covers the keys up to `to`.
     fn close(&mut self, engine: &RocksEngine, to: &[u8]) -> Result<(), EngineError> {
         let Some(mut open) = self.open.take() else { return Ok(()) };
         let finished = open.writer.with_dependent_mut(|_, writer| {
@@ -222,7 +222,7 @@ impl Files {
         Ok(())
     }
 
-    /// Files that overlapped would hide each other's pairs without an error.
+    /// Asserts that the files cover the range without overlap. Overlapping files would silently hide each other's keys.
     fn assert_disjoint(&self, range: &KeyRange) {
         let mut next = &range.from;
         for ClosedFile { part, .. } in &self.closed {

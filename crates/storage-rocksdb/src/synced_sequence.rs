@@ -1,12 +1,12 @@
-//! Remembers how far the store was synced, beside the store.
+//! Records in a separate file how far the store was synced, to detect lost writes.
 //!
-//! The write-ahead log is read up to its first damaged record, whether that was the torn end of a power cut or the middle
-//! of what had been synced. The second would forget acknowledged writes and votes. So the number of the last synced record
-//! stands in a file of its own, and a store below it does not serve. The manifest, which can lose its end in the same way,
-//! is marked there too.
+//! The write-ahead log is replayed up to its first damaged record. That record may be the torn tail after a power cut,
+//! or corruption of synced data, which would lose acknowledged writes and votes. So this file holds the number of the
+//! last synced record, and a store that ends earlier refuses to open. The file also holds the length of the manifest,
+//! which can lose its tail in the same way.
 //!
-//! Invariant: the file never says more than was synced, because it is written after the sync. It may say less after
-//! a power cut, as it is not synced itself each time: the guard is then weaker, but never wrong.
+//! Invariant: the file never claims more than was synced, because it is written after the sync. After a power cut it
+//! may claim less, since it is not itself synced each time. The check is then weaker, but never wrong.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -19,8 +19,8 @@ use crate::manifest::{self, ManifestMark};
 
 const FILE_NAME: &str = "SYNCED";
 
-/// Little-endian: number of the record, the manifest's number, length and checksum, a mark of the format, and a checksum of
-/// all that. All in one disk sector.
+/// Size of the file's content, which fits in one disk sector. Little-endian: WAL record number; the manifest's number,
+/// length and checksum; format version; checksum of the preceding fields.
 const RECORD_BYTES: usize = 36;
 const CONTENT_BYTES: usize = RECORD_BYTES - 4;
 const FORMAT: u32 = 3;
@@ -30,17 +30,17 @@ pub struct SyncedSequence {
     recorded: Synced,
 }
 
-/// What is certain to be on disk.
+/// The positions up to which the WAL and the manifest are known to be durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Synced {
-    /// Records of the write-ahead log, counted since the store was made.
+    /// Number of synced WAL records since the store was created.
     pub sequence: u64,
     pub manifest: ManifestMark,
 }
 
 impl SyncedSequence {
-    /// Opens the record of the store in `folder`, or starts one when the folder has no database yet. Refuses a folder
-    /// whose manifest is not the one that was recorded.
+    /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. Fails if the manifest does
+    /// not match the recorded one.
     pub fn open(folder: &Path) -> Result<Self, EngineError> {
         let path = folder.join(FILE_NAME);
         let record = match File::open(&path).and_then(|file| read(&file)) {
@@ -57,13 +57,13 @@ impl SyncedSequence {
         let has_database = manifest::has_database(folder).map_err(|error| failed("read", folder, &error))?;
         match record {
             Some(recorded) => {
-                // The first start was interrupted where nothing was ever written.
+                // Skip the check only if the first start was interrupted before anything was written.
                 if has_database || recorded != Synced::default() {
                     manifest::check(folder, &recorded.manifest)?;
                 }
                 Self::resume(&path, recorded).map_err(|error| failed("open", &path, &error))
             }
-            // The first start was interrupted, or this is it.
+            // This is the first start, or the first start was interrupted.
             None if !has_database => Self::create(folder, &path).map_err(|error| failed("create", &path, &error)),
             None => Err(EngineError::Damaged(format!(
                 "{} is missing or torn, so nothing shows that the database beside it is whole",
@@ -72,7 +72,7 @@ impl SyncedSequence {
         }
     }
 
-    /// Refuses a database that ends before what was synced.
+    /// Fails if the last WAL record, `latest`, is before the recorded synced position.
     pub fn check(&self, latest: u64) -> Result<(), EngineError> {
         let recorded = self.recorded.sequence;
         if latest < recorded {
@@ -83,7 +83,7 @@ impl SyncedSequence {
         Ok(())
     }
 
-    /// Records what is synced, unless that is known.
+    /// Writes the synced position to the file, if it has changed.
     pub fn record(&mut self, synced: Synced) -> io::Result<()> {
         let synced = Synced { sequence: synced.sequence.max(self.recorded.sequence), ..synced };
         if synced != self.recorded {
@@ -95,12 +95,12 @@ impl SyncedSequence {
 
     fn resume(path: &Path, recorded: Synced) -> io::Result<Self> {
         let file = OpenOptions::new().write(true).open(path)?;
-        // What earlier processes wrote becomes certain at least once in each process.
+        // Sync once per process, so that the position written by the previous process is durable.
         file.sync_data()?;
         Ok(SyncedSequence { file, recorded })
     }
 
-    /// The record is on disk before the database is, so a database without one has lost it.
+    /// Creates the file durably before the database exists, so a database without this file has lost it.
     fn create(folder: &Path, path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().write(true).create(true).truncate(true).open(path)?;
         let recorded = Synced::default();
@@ -111,7 +111,7 @@ impl SyncedSequence {
     }
 }
 
-/// All there is of a record, which may be torn.
+/// Reads the file's content, which may be incomplete.
 fn read(file: &File) -> io::Result<Vec<u8>> {
     let mut record = vec![0; RECORD_BYTES];
     let mut length = 0;
@@ -167,7 +167,7 @@ mod tests {
         Synced { sequence, ..Synced::default() }
     }
 
-    /// A folder with a manifest that nothing is known of.
+    /// Creates an empty manifest and a `CURRENT` file that names it.
     fn furnish(folder: &Path) {
         std::fs::write(folder.join("CURRENT"), "MANIFEST-000001\n").unwrap();
         std::fs::write(folder.join("MANIFEST-000001"), "").unwrap();

@@ -1,7 +1,7 @@
-//! The write-ahead log of the whole store: every batch in its order.
+//! The write-ahead log (WAL) of the whole store, which holds every write batch in order.
 //!
-//! Three files take turns, one for each *segment*, and are recycled: a file that grows costs new pages of memory and new
-//! blocks of the disk for everything that is written (docs/adr/0022).
+//! The log is divided into *segments*, written to three files in rotation. The files are recycled, because a growing
+//! file needs new memory pages and disk blocks for every write (docs/design/storage.md).
 //!
 //! ```text
 //! segment 7 in WAL-1: [header | record | record | ... ]   being flushed
@@ -9,13 +9,13 @@
 //! segment 6 in WAL-0: [header | ...                       in SST files: segment 9 replaces it
 //! ```
 //!
-//! A segment grows until the one before it is flushed, however long that takes: nobody who writes ever waits for a flush.
-//! So the last two segments are all that a crash needs. Checksums count segment and record, which tells a record from what
-//! an older segment left in the same file.
+//! A segment grows until the previous one is flushed, however long that takes, so writers never wait for a flush.
+//! Recovery therefore needs only the last two segments. Checksums cover the segment and record numbers, which
+//! distinguishes a record from old data in a recycled file.
 //!
-//! Records wait in memory until a sync: a killed process loses what was not synced, as a power cut does, and what is left
-//! is always a beginning of what was written. Each record also says how many records were synced when it was written.
-//! A damaged record that a later one counts as synced is damage, and not the torn end of the log.
+//! Records are buffered in memory until a sync. A killed process thus loses unsynced records, as a power cut does, and
+//! what remains is always a prefix of the writes. Each record also stores how many records were synced when it was
+//! written. A corrupt record that a later record counts as synced is reported as damage, not treated as a torn tail.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -32,22 +32,22 @@ use self::record::{Record, Records};
 mod header;
 mod record;
 
-/// What the names of the files begin with.
+/// Prefix of the WAL file names.
 pub const PREFIX: &str = "WAL-";
 const FILES: u64 = 3;
 
-/// Records that wait in memory beyond this are written without a sync, if no sync runs.
+/// Once buffered records exceed this size they are written without a sync, unless a sync is running.
 const MAX_WAITING_BYTES: usize = 4 << 20;
-/// A file that grew beyond this while the disk was behind is cut to it when it is used again.
+/// A file that grew beyond this size while flushes lagged is truncated to it when it is recycled.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
-/// The next segment begins with what waits: its checksums are made anew while writers wait. With more than this the present
-/// segment goes on.
+/// Maximum size of buffered records that can move to a new segment, since writers wait while their checksums are
+/// recomputed. With more, the current segment continues.
 const MAX_MOVED_BYTES: usize = 32 << 20;
 
 pub struct Wal {
-    /// Taken before `tail`, and held while the disk works.
+    /// Locked before `tail`, and held during disk I/O.
     files: Mutex<Files>,
-    /// Never held while the disk works.
+    /// Never held during disk I/O.
     tail: Mutex<Tail>,
     segment_bytes: AtomicU64,
     /// Number of records that are synced.
@@ -56,33 +56,33 @@ pub struct Wal {
 
 struct Files {
     folder: PathBuf,
-    /// By segment.
+    /// Open files, indexed by segment number modulo the number of files.
     open: [Option<File>; FILES as usize],
     /// Number of records that are in the files, synced or not.
     written: u64,
-    /// Takes the next records while these are written.
+    /// Second buffer, which receives new records while the first is written to disk.
     spare: Vec<u8>,
-    /// Replaced where syncs are counted or made slow.
+    /// The sync function. Tests replace it to count or delay syncs.
     sync: fn(&File) -> io::Result<()>,
     /// A write or a sync failed, so the contents of the files are unknown.
     failed: bool,
 }
 
-/// The end of the log. Only its holder adds records.
+/// The end of the log. Adding a record requires its lock.
 pub struct Tail {
     /// Header of the present segment.
     header: Header,
     /// Number of records in all segments.
     records: u64,
-    /// Offset in the segment's file at which the waiting records belong.
+    /// File offset at which the buffered records will be written.
     position: u64,
     waiting: Vec<u8>,
 }
 
-/// The files of a store that is being opened.
+/// The WAL files found when a store opens.
 pub struct Found {
     folder: PathBuf,
-    /// The last segment and, if it may be needed, the one before.
+    /// The last segment and, if recovery may need it, the previous one.
     segments: Vec<(Header, PathBuf)>,
 }
 
@@ -106,8 +106,8 @@ impl Found {
         Ok(Found { folder: folder.to_owned(), segments })
     }
 
-    /// Hands out every record behind the first `flushed`, which SST files hold, with its number and in order. Returns how
-    /// many records were ever written. All that is handed out is synced.
+    /// Calls `apply` in order for every record after number `flushed`; earlier records are in SST files. Each record is
+    /// synced before it is applied. Returns the number of records ever written.
     pub fn replay(
         &self,
         flushed: u64,
@@ -122,7 +122,7 @@ impl Found {
             if next.is_some_and(|end| end <= flushed) {
                 continue;
             }
-            // What a killed process had written may not be on the disk yet, and its effects are about to be.
+            // Sync first: a killed process's records may not be durable yet, and their effects are about to be flushed.
             let synced = File::open(path).and_then(|file| file.sync_data());
             synced.map_err(|error| failed("sync", &error))?;
             let content = std::fs::read(path).map_err(|error| failed("read", &error))?;
@@ -147,14 +147,14 @@ impl Found {
         Ok(flushed)
     }
 
-    /// Begins a segment behind `records`, all of which are in SST files.
+    /// Starts a new segment after the first `records` records, all of which are in SST files.
     pub fn begin(self, records: u64) -> Result<Wal, EngineError> {
         self.begin_with(records, File::sync_data)
     }
 
     fn begin_with(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
-        // A crash may have undone the segment after the last one, and left its records without a header. They are in the
-        // file that is used now, so their number is not used again.
+        // A crash may have lost the header of the segment after the last one but kept its records. They are in the file
+        // used next, so skip that segment number to invalidate their checksums.
         let segment = self.segments.last().map_or(1, |(last, _)| last.segment + 1 + FILES);
         let header = Header { segment, records, needs_previous: false };
         let open = [const { None }; FILES as usize];
@@ -170,12 +170,12 @@ impl Found {
 }
 
 impl Wal {
-    /// The turn to add a record. Its holder must not wait for the disk.
+    /// Locks the end of the log for adding a record. The holder must not wait for the disk.
     pub fn turn(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock()
     }
 
-    /// Adds a record and returns its number. It is written when somebody syncs, at the latest.
+    /// Buffers a record and returns its number. It is written to the file by the next sync at the latest.
     pub fn add(&self, tail: &mut Tail, batch: &[u8]) -> u64 {
         tail.records += 1;
         let synced = self.synced.load(Ordering::Relaxed);
@@ -183,12 +183,12 @@ impl Wal {
         tail.records
     }
 
-    /// Ends a turn in which a record was added.
+    /// Releases the lock after adding a record, and writes the buffer to the file if it is large.
     pub fn end_turn(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);
-        // While a sync runs, the next one writes it.
+        // If a sync is running, leave the buffer to the next sync.
         if is_much && let Some(mut files) = self.files.try_lock() {
             files.take(&self.tail)?;
         }
@@ -200,12 +200,12 @@ impl Wal {
         self.segment_bytes.load(Ordering::Relaxed)
     }
 
-    /// Bytes of records that are in memory alone.
+    /// Returns the size of the buffered records that are not yet written to a file.
     pub fn waiting_bytes(&self) -> usize {
         self.tail.lock().waiting.len()
     }
 
-    /// Syncs every record whose turn ended before the call; returns how many those are, since the store was made.
+    /// Syncs every record added before the call. Returns the number of synced records since the store was created.
     pub fn sync(&self) -> Result<u64, EngineError> {
         let mut files = self.files.lock();
         let segment = files.take(&self.tail)?;
@@ -216,8 +216,9 @@ impl Wal {
         Ok(files.written)
     }
 
-    /// Begins the next segment behind the last synced record, unless some of the present one is written and not synced.
-    /// Returns whether it did. All segments before the present one must be in SST files: a crash reads the last two alone.
+    /// Tries to start the next segment after the last synced record, and returns true on success. Fails if the current
+    /// segment has written but unsynced records. All earlier segments must be flushed, because recovery reads only the
+    /// last two.
     pub fn next_segment(&self) -> bool {
         let files = self.files.lock();
         let mut tail = self.tail.lock();
@@ -234,7 +235,7 @@ impl Wal {
         true
     }
 
-    /// Leaves a log without records: all are synced and in SST files, and no more come.
+    /// Leaves an empty log. All records must be synced and flushed, and no more may be added.
     pub fn close(&self) -> Result<(), EngineError> {
         let (mut files, tail) = (self.files.lock(), self.tail.lock());
         let header = Header { segment: tail.header.segment + 1, records: tail.records, needs_previous: false };
@@ -243,13 +244,13 @@ impl Wal {
 }
 
 impl Files {
-    /// Begins a segment, all before which is in SST files. On the disk when this returns.
+    /// Writes and syncs the header of a new segment. All earlier records must be flushed.
     fn begin(&mut self, header: &Header) -> Result<(), EngineError> {
         self.write(header, HEADER_BLOCK, &[])?;
         self.sync(header.segment)
     }
 
-    /// Writes what waits, while others go on adding. Returns the segment that it belongs to.
+    /// Writes the buffered records to the file without blocking writers. Returns their segment number.
     fn take(&mut self, tail: &Mutex<Tail>) -> Result<u64, EngineError> {
         let (header, position, records) = {
             let mut tail = tail.lock();
@@ -270,8 +271,8 @@ impl Files {
         Ok(header.segment)
     }
 
-    /// Writes records of a segment, and its header if they are the first. The header may reach the disk before or after
-    /// them: without it the segment was never begun.
+    /// Writes records of a segment, and its header if they are the first. The order on disk does not matter, because
+    /// recovery ignores a segment without a header.
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
         self.with_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {
@@ -288,7 +289,8 @@ impl Files {
         self.with_file(segment, "sync", |file, sync| sync(file))
     }
 
-    /// Fails for good once it has failed: then nobody knows what the files hold.
+    /// Runs `work` on the segment's file. After one failure all later calls fail, because the files' contents are
+    /// unknown.
     fn with_file(
         &mut self,
         segment: u64,
@@ -312,7 +314,7 @@ impl Files {
         if file.is_none() {
             let path = path(&self.folder, place);
             *file = Some(OpenOptions::new().write(true).create(true).truncate(false).open(path)?);
-            // Its name is on the disk before anything in it counts as synced.
+            // Sync the folder, so that the file's name is durable before any of its records count as synced.
             File::open(&self.folder)?.sync_all()?;
         }
         Ok(())

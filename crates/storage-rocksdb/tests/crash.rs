@@ -1,7 +1,7 @@
-//! What a killed process and a power cut leave of a store, and which stores are refused.
+//! Tests what a store contains after a killed process or a power cut, and which stores refuse to open.
 //!
-//! A power cut is a copy of the folder in the middle of a sync: the log ends somewhere in what was being written, and the
-//! record of what is synced is still the one before.
+//! A power cut is simulated by a copy of the folder during a sync: the WAL ends somewhere in the data being written,
+//! and the `SYNCED` file still describes the previous sync.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -25,7 +25,7 @@ fn write(engine: &RocksEngine, number: u32) {
     engine.write(batch).unwrap();
 }
 
-/// How many numbers from 0 on are there; all others must be absent, in both families.
+/// Returns how many consecutive numbers from 0 are stored. Asserts that all later ones are absent from both families.
 fn prefix(engine: &RocksEngine, written: u32) -> u32 {
     let present = |family, number: u32| engine.get(family, &number.to_be_bytes()).unwrap().is_some();
     let kept = (0..written).find(|number| !present(Family::Log, *number)).unwrap_or(written);
@@ -36,7 +36,7 @@ fn prefix(engine: &RocksEngine, written: u32) -> u32 {
     kept
 }
 
-/// The file of the write-ahead log that is written to: the one with the latest segment, whose number is behind the format.
+/// Returns the active WAL file: the one with the highest segment number, which follows the format tag in the header.
 fn wal(folder: &Path) -> PathBuf {
     let logs = files(folder).into_iter().filter(|path| path.file_name().unwrap().to_str().unwrap().starts_with("WAL-"));
     let segment = |path: &PathBuf| u64::from_le_bytes(fs::read(path).unwrap()[8..16].try_into().unwrap());
@@ -49,7 +49,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Tables come and go beside a copy that is made of a running store: one during which they did is no moment of it.
+/// Copies a running store. Retries if files were created or deleted meanwhile, since such a copy is inconsistent.
 fn copy(folder: &Path) -> TempDir {
     loop {
         let before = files(folder);
@@ -74,11 +74,11 @@ fn flip_bit(folder: &Path, position: u64) {
     file.write_all_at(&byte, position).unwrap();
 }
 
-/// A running store with 50 synced batches and 50 more, whose sync a power cut may meet.
+/// A running store with two syncs of 50 batches each. Tests simulate a power cut during the second sync.
 struct Running {
     folder: TempDir,
     engine: RocksEngine,
-    /// What was recorded of the first sync.
+    /// Content of the `SYNCED` file after the first sync.
     record: Vec<u8>,
     /// Length of the log after the first sync and after the second.
     synced: u64,
@@ -100,7 +100,7 @@ impl Running {
         Running { folder, engine, record, synced, written }
     }
 
-    /// What a power cut during the second sync leaves.
+    /// Returns a copy of the store as a power cut during the second sync would leave it.
     fn after_power_cut(&self) -> TempDir {
         let after = copy(self.folder.path());
         fs::write(after.path().join("SYNCED"), &self.record).unwrap();
@@ -133,7 +133,7 @@ fn a_power_cut_leaves_a_prefix_that_holds_all_that_was_synced() {
     assert!(kept.is_sorted(), "{kept:?}");
 }
 
-/// Segments end and memtables are flushed in between: still all families end together.
+/// Even with segment switches and flushes in between, all families recover to the same write.
 #[test]
 fn a_store_that_was_flushed_is_a_prefix_too() {
     let folder = tempfile::tempdir().unwrap();
@@ -142,7 +142,7 @@ fn a_store_that_was_flushed_is_a_prefix_too() {
     let mut synced = 0;
     for number in 0..400 {
         write(&engine, number);
-        // Segments end with a sync, and are long where none comes.
+        // Segments switch only at a sync, so they grow long during stretches without one.
         if number % 100 < 50 && number % 23 == 0 {
             engine.sync().unwrap();
             synced = number + 1;
@@ -194,7 +194,7 @@ fn damage_after_the_synced_point_only_shortens_the_store() {
     assert!((50..100).contains(&kept), "{kept}");
 }
 
-/// The record of the last sync may be half a minute old after a power cut.
+/// After a power cut, the `SYNCED` file may be half a minute out of date.
 #[test]
 fn damage_before_synced_records_is_refused_though_an_older_sync_is_recorded() {
     let running = Running::new();

@@ -1,8 +1,8 @@
-//! A store with a damaged file says so, or the damage touched nothing that counts: it never serves other bytes.
+//! Tests that a store with a corrupt file never serves wrong data.
 //!
-//! Every file of a store that was killed is damaged in turn: single bits are flipped, its end is cut off, it is removed.
-//! Then the store must either be called damaged, when it opens or when it is read, or hold exactly what was synced. What
-//! was written after that is `crash`'s.
+//! Each file of a killed store is corrupted in turn by flipping bits, truncating it and deleting it. The store must
+//! then either report damage, on open or on read, or hold exactly the synced data. Unsynced writes are tested in
+//! `crash`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -24,7 +24,8 @@ struct Sample {
     synced: Contents,
 }
 
-/// Segments so short that files are flushed, which are never compacted: one that is about to go is not missed.
+/// Returns options with short segments, to cause flushes, and without compaction, which could make a corrupted file
+/// obsolete.
 fn options() -> RocksOptions {
     RocksOptions {
         lap_bytes: 64 << 10,
@@ -42,7 +43,7 @@ fn open(folder: &Path) -> (Arc<Damage>, Result<RocksEngine, EngineError>) {
     (damage.clone(), RocksEngine::open(folder, options(), damage))
 }
 
-/// Bytes of tables, by family.
+/// Returns the size of each family's SST files.
 fn tables(engine: &RocksEngine) -> Vec<u64> {
     engine.stats().families.iter().map(|family| family.table_bytes).collect()
 }
@@ -66,7 +67,8 @@ impl Sample {
         install(&engine, &mut synced);
         let before = tables(&engine);
         write(&engine, 400..800, &mut synced);
-        // A segment of the log is full, and ends with the sync. The manifest names its file before the last one.
+        // The WAL segment is full, so this sync starts a flush. The manifest lists the new SST file before the final
+        // sync.
         engine.sync().unwrap();
         let begun = Instant::now();
         while tables(&engine).iter().zip(&before).any(|(now, before)| now == before) {
@@ -90,7 +92,7 @@ impl Sample {
         fs::metadata(self.folder.path().join(file)).unwrap().len()
     }
 
-    /// Damages a copy and says whether that was noticed. Fails if wrong bytes came out, or none where some should.
+    /// Corrupts a copy of the store and returns true if that was detected. Panics on wrong or missing data.
     fn notices(&self, file: &Path, damage: &Inflicted) -> bool {
         let copy = copy(self.folder.path());
         damage.inflict(&copy.path().join(file));
@@ -98,7 +100,7 @@ impl Sample {
         let (verdict, engine) = open(copy.path());
         let engine = match engine {
             Ok(engine) => engine,
-            // Whoever opens is told by the error alone.
+            // On open, damage is reported only through the returned error.
             Err(EngineError::Damaged(_)) => return true,
             Err(other) => panic!("{}: {other}", what()),
         };
@@ -148,7 +150,7 @@ impl Inflicted {
     }
 }
 
-/// In memory where that is possible: hundreds of copies are made, and nothing here depends on a disk.
+/// Creates a temporary folder, in memory if possible: the tests make hundreds of copies and need no real disk.
 fn empty_folder() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory).unwrap() } else { tempfile::tempdir().unwrap() }
@@ -161,7 +163,7 @@ fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
     files
 }
 
-/// A copy of a store all of which is synced, and whose every table counts: none comes or goes.
+/// Copies the store once everything is synced and every SST file in the folder is live.
 fn at_rest(engine: &RocksEngine, folder: &Path) -> TempDir {
     let begun = Instant::now();
     loop {
@@ -178,7 +180,7 @@ fn at_rest(engine: &RocksEngine, folder: &Path) -> TempDir {
     }
 }
 
-/// Tables come and go beside a copy that is made of a running store: one during which they did is no moment of it.
+/// Copies a running store. Retries if files were created or deleted meanwhile, since such a copy is inconsistent.
 fn copy(folder: &Path) -> TempDir {
     loop {
         let before = files(folder, "");
@@ -204,7 +206,7 @@ fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>, contents: &mut Con
     for number in numbers {
         write_one(engine, Family::Log, number, contents);
         write_one(engine, Family::State, number, contents);
-        // Overwritten again and again: an older value may come back from an older table.
+        // Overwrite one key repeatedly, to detect an old value reappearing from an older SST file.
         let mut batch = WriteBatch::new();
         batch.put(Family::Node, b"newest", number.to_be_bytes());
         engine.write(batch).unwrap();
@@ -212,7 +214,7 @@ fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>, contents: &mut Con
     }
 }
 
-/// Replaces a range twice, so that the second time pairs of the first lie beneath.
+/// Replaces a range twice, so that the second replacement shadows keys of the first.
 fn install(engine: &Arc<RocksEngine>, contents: &mut Contents) {
     let range = KeyRange { from: vec![2], to: vec![2, 0xff] };
     for round in 0..2u32 {
@@ -238,7 +240,7 @@ fn contents(engine: &RocksEngine) -> Result<Contents, EngineError> {
     Ok(contents)
 }
 
-/// About `count` positions of a file, its beginning and end among them, each with another bit.
+/// Returns about `count` bit flips spread over a file, including its first and last bytes.
 fn flips(length: u64, count: u64) -> impl Iterator<Item = Inflicted> {
     let step = (length / count).max(1);
     let spread = (0..length).step_by(step as usize);
@@ -270,7 +272,7 @@ fn a_damaged_table_is_noticed() {
         for damage in cuts(length, 3) {
             assert!(sample.notices(&file, &damage), "{}: {damage:?}", file.display());
         }
-        // Some bytes of a table only make reads faster.
+        // Some bytes of an SST file only speed up reads, so not every flip is detected.
         let noticed = flips(length, 12).filter(|damage| sample.notices(&file, damage)).count();
         assert!(noticed >= 12, "{}: {noticed} flips were noticed", file.display());
     }
@@ -279,7 +281,7 @@ fn a_damaged_table_is_noticed() {
 #[test]
 fn a_damaged_log_loses_nothing_that_was_synced() {
     let sample = Sample::new();
-    // What is in tables already, and what a file still has of an older lap, may be damaged unnoticed.
+    // Corruption of records that are already flushed, or of old data in a recycled file, may go undetected.
     let noticed = sample.files("WAL-").into_iter().map(|file| {
         let length = sample.length(&file);
         let damages = cuts(length, 30).chain(flips(length, 90)).chain([Inflicted::Removed]);
@@ -362,7 +364,7 @@ fn a_compaction_that_meets_damage_says_so_to_the_next_writer() {
 fn a_file_that_cannot_be_read_condemns_nothing() {
     let sample = Sample::new();
     let copy = copy(sample.folder.path());
-    // A folder in place of a file fails for every user, the one that may do everything among them.
+    // Replace the file with a folder, which makes reading fail even for root.
     let current = copy.path().join("CURRENT");
     fs::remove_file(&current).unwrap();
     fs::create_dir(&current).unwrap();

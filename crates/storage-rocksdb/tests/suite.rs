@@ -1,4 +1,4 @@
-//! RocksDB keeps every claim of the engine suite.
+//! Runs the storage engine test suite against RocksDB.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ fn store() -> impl Fn() -> Arc<dyn Engine> {
 
 conclave_testkit::engine_suite!(store);
 
-/// Claims about stagings, where each becomes many table files.
+/// Runs the staging tests with settings that split each staged range into many SST files.
 mod many_staged_files {
     use super::*;
 

@@ -1,8 +1,8 @@
-//! Flushes memtables, and measures how far the store is behind with flushes and compactions.
+//! Flushes memtables, and measures the store's backlog of flushes and compactions.
 //!
-//! A flush takes the memtables of all families together, with the number of the last record in them, so SST files always
-//! hold a beginning of what was written. One begins with each segment of the write-ahead log. Nobody who writes waits for
-//! it: RocksDB's own write stalls are out of reach, and whoever serves clients slows them by [`RocksEngine::pressure`].
+//! A flush covers the memtables of all column families and the number of their last WAL record, so the SST files always
+//! hold a prefix of the writes. Each new WAL segment starts a flush. Writers never wait for it: RocksDB's write stalls
+//! are disabled, and the host throttles clients by [`RocksEngine::pressure`] instead.
 
 use std::ffi::CStr;
 use std::time::{Duration, Instant};
@@ -14,12 +14,12 @@ use rocksdb::{DB, FlushOptions};
 use super::{RocksEngine, progress};
 
 const LEVEL_0_FILES: &CStr = c"rocksdb.num-files-at-level0";
-/// Time for which a measured pressure counts. Each sync measures it, so that tasks of the runtime seldom wait for RocksDB's
-/// lock; they do where nobody syncs.
+/// Time for which a pressure measurement stays valid. Syncs refresh it, so async tasks wait for RocksDB's lock only
+/// when there are no syncs.
 const MEASURED_FOR: Duration = Duration::from_millis(20);
 const ASKED_AFTER: Duration = Duration::from_millis(200);
 
-/// The pressure as it was measured last.
+/// The last measurement of write pressure.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Measured {
     pressure: f64,
@@ -32,14 +32,14 @@ impl Measured {
     }
 }
 
-/// Flushes the memtables of all families, which become readable as SST files together.
+/// Flushes the memtables of all column families atomically.
 pub(super) fn flush_all(db: &DB, options: &FlushOptions) -> Result<(), rocksdb::Error> {
     let [log, state, node] = Family::ALL.map(|family| db.cf_handle(family.name()).expect("every family was opened"));
     db.flush_cfs_opt(&[&progress::family(db), &log, &state, &node], options)
 }
 
 impl RocksEngine {
-    /// Ends the segment of the log if it is long enough and everything before it is flushed, and begins to flush it.
+    /// Starts a new WAL segment and a flush, if the current segment is long enough and earlier flushes have finished.
     pub(super) fn end_long_segment(&self) -> Result<(), EngineError> {
         let Some(mut begun) = self.segment_begun.try_lock() else { return Ok(()) };
         let is_complete = self.options.is_segment_complete(self.wal.segment_bytes(), begun.elapsed());
@@ -50,7 +50,7 @@ impl RocksEngine {
         Ok(())
     }
 
-    /// Begins to flush everything that was written before the call.
+    /// Starts flushing all earlier writes, without waiting.
     pub(super) fn begin_flush(&self) -> Result<(), EngineError> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
@@ -66,18 +66,19 @@ impl RocksEngine {
         flush_all(&self.db, options).map_err(|error| self.failed(&error))
     }
 
-    /// True when every flush that was begun has ended.
+    /// True when no immutable memtable is waiting to be flushed.
     pub(super) fn is_flushed(&self) -> Result<bool, EngineError> {
         Ok(self.sum(NUM_IMMUTABLE_MEM_TABLE)? == 0)
     }
 
-    /// Returns the level of the fullest of three backlogs: memtables, L0 files, and bytes that wait for compaction.
+    /// Returns the write pressure of the worst of three backlogs: memtable bytes, L0 files, and bytes pending
+    /// compaction.
     pub(super) fn measured_pressure(&self) -> f64 {
         let measured = *self.measured.lock();
         if measured.is_older_than(ASKED_AFTER) { self.measure_pressure() } else { measured.pressure }
     }
 
-    /// Measures the pressure if that is some time ago.
+    /// Measures the write pressure again if the last measurement is stale.
     pub(super) fn update_pressure(&self) {
         if self.measured.lock().is_older_than(MEASURED_FOR) {
             self.measure_pressure();
@@ -85,7 +86,7 @@ impl RocksEngine {
     }
 
     fn measure_pressure(&self) -> f64 {
-        // A store that cannot say it fails its next write.
+        // Errors can be ignored here, because the store's next write will fail too.
         let pressure = self.pressure_now().unwrap_or(0.0);
         *self.measured.lock() = Measured { pressure, at: Some(Instant::now()) };
         pressure

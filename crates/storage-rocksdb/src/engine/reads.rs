@@ -1,4 +1,4 @@
-//! What is read: of the store as it is, and of a snapshot.
+//! Point reads and scans, on the live database and on RocksDB snapshots.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use self_cell::self_cell;
 
 use super::RocksEngine;
 
-/// What a scan without the cache reads ahead.
+/// Read-ahead size for scans that bypass the block cache.
 const READ_AHEAD_BYTES: usize = 2 << 20;
 
 impl RocksEngine {
@@ -36,7 +36,7 @@ impl RocksEngine {
         Scan::start(self, range, direction, || self.db.raw_iterator_cf_opt(self.family(family), options))
     }
 
-    /// Filters know prefixes, so only a scan that stays within one may ask them.
+    /// True if `range` lies within one key prefix. Only such a scan may use the prefix bloom filters.
     fn has_one_prefix(&self, family: Family, range: &KeyRange) -> bool {
         let Some(prefix) = range.from.get(..self.options.state_prefix_bytes) else { return false };
         family == Family::State && range.to.starts_with(prefix)
@@ -62,7 +62,7 @@ impl EngineView for RocksEngine {
 }
 
 self_cell!(
-    /// A snapshot and the database it belongs to, which stays open as long.
+    /// A RocksDB snapshot that keeps its database open.
     struct PinnedSnapshot {
         owner: Arc<RocksEngine>,
         #[covariant]
@@ -106,7 +106,7 @@ impl EngineView for RocksView {
     }
 }
 
-/// Whether what a scan reads displaces what others read again.
+/// Selects if a scan fills the block cache, which can evict frequently read blocks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caching {
     Blocks,
@@ -119,7 +119,7 @@ enum Direction {
     Descending,
 }
 
-/// An iterator on its current pair, or on none once it met the bound of its options.
+/// A range scan over a RocksDB iterator, which becomes invalid at the bound set in its read options.
 struct Scan<'a> {
     engine: &'a RocksEngine,
     iterator: DBRawIterator<'a>,

@@ -4,7 +4,7 @@ use rocksdb::WaitForCompactOptions;
 
 use super::*;
 
-/// The files of a running store, as a killed process leaves them.
+/// Copies the files of a running store, to simulate a killed process.
 fn killed(folder: &Path) -> tempfile::TempDir {
     let left = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -25,7 +25,7 @@ fn apply(engine: &RocksEngine, entry: u64) {
     engine.write(batch).unwrap();
 }
 
-/// RocksDB flushes everything by itself when a full disk has space again, also what the log has not synced.
+/// RocksDB flushes by itself once a full disk has space again, including writes that the WAL has not synced.
 #[test]
 fn a_store_whose_sst_files_are_ahead_of_its_log_is_a_beginning_of_what_was_written() {
     let folder = tempfile::tempdir().unwrap();
@@ -37,7 +37,7 @@ fn a_store_whose_sst_files_are_ahead_of_its_log_is_a_beginning_of_what_was_writt
     (16..=20).for_each(|entry| apply(&engine, entry));
 
     let mut left = killed(folder.path());
-    // Again, after some more writes each time.
+    // Crash and reopen repeatedly, with more writes each time.
     for last in [15u64, 17, 19] {
         let engine = RocksEngine::open(left.path(), RocksOptions::default(), Damage::unattended()).unwrap();
         for (family, key) in [(Family::State, &b"applied"[..]), (Family::Log, b"purged")] {
@@ -51,7 +51,7 @@ fn a_store_whose_sst_files_are_ahead_of_its_log_is_a_beginning_of_what_was_writt
     }
 }
 
-/// A log that was not closed still has the records of a range that was replaced since.
+/// After a crash, the WAL still has records for a range that a snapshot has replaced.
 #[test]
 fn a_replaced_range_does_not_get_back_what_the_log_still_has() {
     let folder = tempfile::tempdir().unwrap();
@@ -72,7 +72,7 @@ fn a_replaced_range_does_not_get_back_what_the_log_still_has() {
     assert_eq!(items, [[b"item", &2u64.to_be_bytes()[..]].concat(), b"item of a snapshot".to_vec()]);
 }
 
-/// Flushes write a thousandth of what arrives.
+/// Flushes are rate-limited to a thousandth of the incoming write rate.
 #[test]
 fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
     let folder = tempfile::tempdir().unwrap();
@@ -101,7 +101,7 @@ fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
         assert!(begun.elapsed() < Duration::from_secs(60), "16 MiB are not flushed");
         std::thread::yield_now();
     }
-    // Closing it would flush all that.
+    // Closing the engine would flush the whole backlog.
     std::mem::forget(engine);
 }
 
@@ -134,7 +134,7 @@ fn reclaiming_gives_back_the_space_of_what_is_deleted_and_keeps_the_rest() {
     assert_eq!(engine.scan(Family::State, all).count() as u64, left);
 }
 
-/// As a host leaves them that only takes sends: outcomes that nobody can ask for again lie together.
+/// Simulates a host that only handles sends: it deletes stored retry results, whose keys are adjacent.
 #[test]
 fn some_deletions_beside_much_that_is_new_are_no_reason_to_merge() {
     let folder = tempfile::tempdir().unwrap();
@@ -159,7 +159,7 @@ fn some_deletions_beside_much_that_is_new_are_no_reason_to_merge() {
     assert_eq!(young, Some(3));
 }
 
-/// Bytes that do not compress.
+/// Returns an endless sequence of incompressible bytes.
 fn noise() -> impl Iterator<Item = u8> {
     let mut noise = 1u64;
     std::iter::repeat_with(move || {

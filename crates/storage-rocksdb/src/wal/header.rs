@@ -1,4 +1,4 @@
-//! The first bytes of a segment's file: which segment it is, and how many records came before it.
+//! The header of a WAL segment: its number, and the number of records before it.
 
 use std::fs::File;
 use std::io;
@@ -9,10 +9,11 @@ use conclave_storage::EngineError;
 
 use super::{damaged, failed};
 
-/// The header has a block of the disk for itself, and lies in one sector of it: a power cut leaves the old one or the new
-/// one.
+/// The header occupies its own disk block and fits in one sector, so a power cut leaves either the old or the new
+/// header.
 pub const HEADER_BLOCK: u64 = 4096;
-/// Little-endian: format, segment, records of all segments before, whether the segment before is needed, and a checksum.
+/// Size of the header. Little-endian: format, segment number, record count of earlier segments, `needs_previous`,
+/// checksum.
 pub const HEADER_BYTES: usize = 29;
 const CONTENT_BYTES: usize = HEADER_BYTES - 4;
 const FORMAT: [u8; 8] = *b"CONCWAL1";
@@ -20,14 +21,14 @@ const FORMAT: [u8; 8] = *b"CONCWAL1";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header {
     pub segment: u64,
-    /// Written in all segments before.
+    /// Number of records in all earlier segments.
     pub records: u64,
-    /// Some of the segment before may not be in SST files.
+    /// True if part of the previous segment may not be flushed to SST files yet.
     pub needs_previous: bool,
 }
 
 impl Header {
-    /// None where no segment was ever begun.
+    /// Reads a file's header. Returns `None` if no segment was ever started in the file.
     pub fn read(file: &File, path: &Path) -> Result<Option<Header>, EngineError> {
         let mut bytes = [0; HEADER_BYTES];
         let length = read_up_to(file, &mut bytes).map_err(|error| failed("read", &error))?;

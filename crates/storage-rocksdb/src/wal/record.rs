@@ -1,8 +1,8 @@
-//! Records of a segment: a length, a checksum, and a batch of RocksDB's.
+//! Format of a WAL record: a length, a checksum, and a RocksDB write batch.
 //!
-//! A batch begins with eight bytes for a sequence number, which RocksDB sets when it applies the batch. In the log they
-//! hold the end of the record's own number and how many records before it were not synced yet, four bytes each. Records
-//! that version 0.1.0 wrote have zeros there, which say nothing.
+//! A batch begins with eight bytes for a sequence number, which RocksDB sets when it applies the batch. The WAL reuses
+//! them for two four-byte values: the low bits of the record's number, and the number of earlier records that were
+//! still unsynced. Version 0.1.0 wrote zeros there, which carry no information.
 
 /// Length and checksum before each batch.
 const HEAD_BYTES: usize = 8;
@@ -10,13 +10,13 @@ const HEAD_BYTES: usize = 8;
 const BATCH_HEAD_BYTES: usize = 12;
 const MARK_BYTES: usize = 8;
 
-/// A whole record.
+/// A complete record with a valid checksum.
 pub struct Record<'a> {
     pub number: u64,
     pub batch: &'a [u8],
 }
 
-/// The whole records at the beginning of a segment, in order.
+/// Iterates over a segment's records, up to the first invalid one.
 pub struct Records<'a> {
     segment: u64,
     end: u64,
@@ -28,18 +28,19 @@ impl<'a> Records<'a> {
         Records { segment: header.segment, end: header.records, rest: content }
     }
 
-    /// Number of the last whole record.
+    /// Returns the number of the last valid record read.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// True when a whole record behind the end says that the one at the end was synced.
+    /// True if a later valid record shows that the first invalid record had been synced.
     pub fn has_synced_behind(&self) -> bool {
         let missing = self.end + 1;
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };
             let Some((number, unsynced)) = mark(behind) else { return false };
-            // So many records lie between at most, which rules out nearly every wrong offset.
+            // The offset limits how many records can lie in between, which rules out most wrong offsets without a
+            // checksum.
             let distance = number.wrapping_sub(missing as u32);
             let is_synced = unsynced < distance && distance as usize <= at / (HEAD_BYTES + BATCH_HEAD_BYTES);
             is_synced && self.whole(head, behind, missing + u64::from(distance)).is_some()
@@ -65,7 +66,7 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-/// Puts a record at the end of `bytes`. `synced`: how many records are synced.
+/// Appends a record to `bytes`. `synced` is the number of synced records.
 pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch: &[u8]) {
     let begin = bytes.len();
     bytes.reserve(HEAD_BYTES + batch.len());
@@ -81,7 +82,7 @@ pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch
     bytes[begin + 4..begin + HEAD_BYTES].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Makes records, whose numbers begin with `first`, those of another segment.
+/// Recomputes the checksums of the records in `bytes`, numbered from `first`, for another segment.
 pub fn move_to(bytes: &mut [u8], segment: u64, first: u64) {
     let (mut rest, mut number) = (bytes, first);
     while let Some((head, behind)) = rest.split_first_chunk_mut::<HEAD_BYTES>() {
@@ -93,7 +94,7 @@ pub fn move_to(bytes: &mut [u8], segment: u64, first: u64) {
     }
 }
 
-/// The end of a record's number, and how many before it were not synced when it was written.
+/// Returns the low 32 bits of a record's number, and how many earlier records were unsynced when it was written.
 fn mark(batch: &[u8]) -> Option<(u32, u32)> {
     let head = batch.first_chunk::<BATCH_HEAD_BYTES>()?;
     Some((u32::from_le_bytes(*head.first_chunk()?), u32::from_le_bytes(*head[4..].first_chunk()?)))

@@ -13,14 +13,14 @@ fn add(wal: &Wal, batch: &[u8]) {
     wal.end_turn(tail).unwrap();
 }
 
-/// A batch of a few bytes; many have the same length, as a host's have.
+/// Returns a small batch. Many batches have the same length, as on a real host.
 fn batch(number: u64) -> Vec<u8> {
     let mut batch = vec![number as u8; 20 + (number % 3) as usize];
     batch[..8].fill(0);
     batch
 }
 
-/// The batches behind the first `flushed`, without what the log puts into their first bytes.
+/// Replays the batches after record `flushed`, zeroing the eight bytes that the WAL overwrites in each.
 fn replayed_behind(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
     let end = Found::read(folder)?.replay(flushed, |number, batch| {
@@ -133,14 +133,14 @@ fn a_segment_that_a_crash_undid_never_comes_back() {
     let found = Found::read(folder.path()).unwrap();
     assert_eq!(found.replay(0, |_, _| Ok(())).unwrap(), 1);
     let wal = found.begin(1).unwrap();
-    // As long as the one that was undone, so that the others follow it.
+    // Same length as the lost record, so that the other lost records would line up after it.
     add(&wal, &batch(5));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), [batch(5)]);
 }
 
-/// Whatever happens to a byte, what comes back is a beginning of what was written, or the store is called damaged. Synced
-/// records are only lost in silence where none follows them.
+/// After corrupting any byte, replay returns a prefix of the writes or reports damage. A synced record is lost silently
+/// only if no record follows it.
 #[test]
 fn damage_is_noticed_unless_it_hits_what_may_be_torn() {
     let folder = tempfile::tempdir().unwrap();
@@ -155,7 +155,7 @@ fn damage_is_noticed_unless_it_hits_what_may_be_torn() {
     drop(wal);
     let all: Vec<_> = (17..=30).map(batch).collect();
     assert_eq!(replayed(folder.path()).unwrap(), all);
-    // Of the last segment: where its records are, and the last of them.
+    // Byte ranges of the last segment's records, and of its final record.
     let length = |numbers: std::ops::RangeInclusive<u64>| numbers.map(|number| 8 + batch(number).len()).sum::<usize>();
     let records = HEADER_BLOCK as usize..HEADER_BLOCK as usize + length(25..=30);
     let last_record = records.end - length(30..=30)..records.end;
@@ -198,7 +198,7 @@ fn a_log_of_a_newer_format_is_refused_and_not_condemned() {
     assert!(matches!(Found::read(folder.path()), Err(EngineError::Open(_))));
 }
 
-/// No test within one process can lose what the operating system holds, so the syncs themselves are counted.
+/// An in-process test cannot drop the operating system's cache, so it counts the syncs instead.
 #[test]
 fn records_are_on_the_disk_when_a_sync_returns_and_a_segment_costs_no_sync_of_its_own() {
     static SYNCS: AtomicUsize = AtomicUsize::new(0);
@@ -221,7 +221,7 @@ fn records_are_on_the_disk_when_a_sync_returns_and_a_segment_costs_no_sync_of_it
     assert_eq!(syncs(), 4, "there was nothing to sync");
 }
 
-/// A slow disk keeps whoever syncs waiting, and nobody else.
+/// A slow disk blocks only the thread that syncs, not the writers.
 #[test]
 fn a_record_is_added_while_the_disk_syncs() {
     static TURN: Mutex<()> = Mutex::new(());
