@@ -1,4 +1,4 @@
-//! What a command does to the table. Pure: every replica of the metadata group comes to the same table.
+//! Applies a command to the cluster table. Pure, so every replica of the metadata group computes the same table.
 
 mod new_store;
 
@@ -17,11 +17,11 @@ use crate::table::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Applied {
     Changed(ClusterTable),
-    /// The table already is as the command asks.
+    /// The table is already in the state that the command asks for.
     Unchanged,
 }
 
-/// Why a command changes nothing. Proposing it again changes nothing either.
+/// Reason for rejecting a command. Proposing the command again gives the same rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MetaRefusal {
     #[error("the cluster exists already, as {0}")]
@@ -50,7 +50,7 @@ pub enum MetaRefusal {
     Invalid(#[from] TableError),
 }
 
-/// What has no replica left.
+/// The Raft group that has no replica left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LostGroup {
     Metadata,
@@ -66,7 +66,7 @@ impl fmt::Display for LostGroup {
     }
 }
 
-/// The table after `command`.
+/// Returns the table that results from applying `command`.
 pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Applied, MetaRefusal> {
     let table = match (table, command) {
         (Some(table), MetaCommand::Bootstrap(again)) if table.cluster == again.cluster => {
@@ -111,7 +111,7 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        // Nobody has said yet what the founders understand.
+        // The founding hosts have not yet reported which feature level they support.
         feature_level: FeatureLevel::FIRST,
         next_replica,
         nodes,
@@ -180,7 +180,7 @@ fn create_token_key(table: &mut ClusterTable, key: &TokenKey) -> Result<(), Meta
     if known == key { Ok(()) } else { Err(MetaRefusal::KeyTaken(key.kid.clone())) }
 }
 
-/// `asked`: the table whose nodes all understand the level. A later one may list another node.
+/// `asked` is the table revision whose nodes all support `level`. A later revision may list an additional node.
 fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: TableRevision) -> Result<(), MetaRefusal> {
     if level <= table.feature_level {
         return Ok(());

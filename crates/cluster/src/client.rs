@@ -20,20 +20,20 @@ use crate::proof;
 use crate::table::{TableRevision, wire::node_uuid, wire::uuid};
 use crate::token::{ClusterToken, Purpose};
 
-/// Metadata key of the leader's address in a refusal.
+/// gRPC metadata key that carries the leader's address in a "not leader" error.
 pub(crate) const LEADER_KEY: &str = "conclave-meta-leader";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest wait for one unary answer: an election and a commit.
+/// Timeout of a unary call: long enough for an election and a commit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// HTTP/2 ping and the wait for its answer: without it a host that vanished is not noticed by a quiet stream.
+/// HTTP/2 ping interval and ping timeout. Without pings an idle stream would not detect a dead host.
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3));
-/// A table is below 1 MiB.
+/// Message size limit. An encoded table is smaller than 1 MiB.
 const MAX_TABLE_BYTES: usize = 4 << 20;
-/// Leader hints followed before asking the next host: hosts that point at each other end here.
+/// Maximum number of leader hints to follow before trying the next host. Breaks redirect loops.
 const MAX_HOPS: usize = 3;
 
-/// Why a call brought nothing.
+/// Error of a call to the metadata service.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MetaClientError {
     /// Try another host.
@@ -42,7 +42,7 @@ pub enum MetaClientError {
     /// Try the leader if it is known, else another host.
     #[error("{address} does not lead the metadata group")]
     NotLeader { address: String, leader: Option<String> },
-    /// May have happened; commands are idempotent, so propose it again.
+    /// The command may have been committed. Commands are idempotent, so propose it again.
     #[error("{address} lost its leadership: the command may still commit")]
     Unknown { address: String },
     /// Never try again.
@@ -55,7 +55,7 @@ pub enum MetaClientError {
     NoAddress,
 }
 
-/// What a host says of itself.
+/// A host's response to a probe: its identity and cluster state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProbeAnswer {
     pub address: String,
@@ -72,7 +72,7 @@ pub(crate) struct ProbeAnswer {
 #[derive(Clone)]
 pub struct MetaClient {
     token: ClusterToken,
-    /// Cluster that commands are meant for. Hosts of another one refuse them.
+    /// The cluster that commands are meant for. Hosts of another cluster reject them.
     cluster: Option<ClusterUuid>,
     proof: MetadataValue<Ascii>,
     network: Network,
@@ -83,18 +83,18 @@ impl MetaClient {
         MetaClient::over(Network::System, token)
     }
 
-    /// Dials with another network than the system's.
+    /// Creates a client that connects through `network` instead of the system's network.
     pub fn over(network: Network, token: ClusterToken) -> Self {
         let proof = proof::metadata_value(&token);
         MetaClient { token, cluster: None, proof, network }
     }
 
-    /// Returns this client for commands to one cluster.
+    /// Returns a copy of this client whose commands are addressed to `cluster`.
     pub(crate) fn for_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
         MetaClient { cluster, ..self.clone() }
     }
 
-    /// Commits a command: asks one host after the other until one leads, at most until the deadline.
+    /// Commits a command. Tries the hosts in turn until it finds the leader or the deadline passes.
     pub async fn propose(
         &self,
         addresses: &[String],
@@ -140,7 +140,7 @@ impl MetaClient {
         Ok(MetaOutcome { revision: TableRevision(answer.revision), changed: answer.changed })
     }
 
-    /// What a host says of itself and of its replicas.
+    /// Fetches the status of a host and of its replicas.
     pub async fn host_status(&self, address: &str) -> Result<wire::GetHostStatusResponse, MetaClientError> {
         let mut admin = AdminServiceClient::new(self.connect(address).await?);
         let answer = admin.get_host_status(self.request(wire::GetHostStatusRequest {}, Some(CALL_TIMEOUT))).await;
@@ -216,7 +216,7 @@ impl MetaClient {
             .http2_keep_alive_interval(KEEPALIVE.0)
             .keep_alive_timeout(KEEPALIVE.1)
             .keep_alive_while_idle(true);
-        // The connect timeout ends with the TCP handshake; a host that then says nothing must not hold us.
+        // The connect timeout covers only the TCP handshake. A host that is silent afterwards must not block us.
         let channel = tokio::time::timeout(CONNECT_TIMEOUT, self.network.connect(&endpoint)).await;
         channel
             .map_err(|_| unreachable(format!("no answer in {CONNECT_TIMEOUT:?}")))?
@@ -224,7 +224,7 @@ impl MetaClient {
     }
 }
 
-/// What a status means to a caller.
+/// Converts a gRPC status to a client error.
 pub(crate) fn failure(address: &str, status: &Status) -> MetaClientError {
     let address = address.to_owned();
     match status.code() {
@@ -249,8 +249,8 @@ fn with_source(error: &dyn std::error::Error) -> String {
     }
 }
 
-/// The pause between attempts: doubles from 50 ms to 1 s, so that a host that is back is found within a second and one
-/// that is away costs nothing.
+/// Backoff between attempts. Doubles from 50 ms to 1 s, so a restarted host is found within a second and a host that is
+/// down causes little traffic.
 pub(crate) struct Pause {
     next: Duration,
 }

@@ -1,5 +1,5 @@
-//! A host's part in its cluster: its replica of the metadata group if it holds one, its view of the table, its entry in
-//! it, and the service that others read from.
+//! Runs a host's cluster membership: its replica of the metadata group (if any), its copy of the cluster table, its
+//! registration in that table, and the metadata service.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -28,9 +28,9 @@ use crate::table_client::TableClient;
 use crate::token::{ClusterToken, hosts_hash};
 use crate::{feature_level, meta_replica, neighbours};
 
-/// Longest that a proposal is tried before its caller hears of it: two elections.
+/// Maximum time for which a proposal is retried before it fails: long enough for two elections.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between attempts of a proposal on this host, and of registering it.
+/// Delay between retries of a proposal, and between retries of this host's registration.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// One host's own settings.
@@ -38,17 +38,17 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub struct ClusterOptions {
     /// `host:port` at which other nodes reach this host's internal listener.
     pub advertise: String,
-    /// Where the host stands, for spreading replicas. Default empty: zones are not used.
+    /// The host's zone, used to spread replicas. Default empty: zones are not used.
     pub zone: String,
-    /// What a new cluster begins with; only a founder uses it.
+    /// Initial settings of a new cluster. Only a founding host uses them.
     pub founding: FoundingOptions,
     /// Internal addresses of hosts of the cluster to join; a founder uses its list of initial hosts.
     pub join: Vec<String>,
-    /// What other hosts are dialled with.
+    /// Network used to connect to other hosts.
     pub network: Network,
 }
 
-/// Why a host does not take part. Each stops the start or the process; the message says what to do.
+/// Error that prevents a host from starting. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("advertise: {0}")]
@@ -61,7 +61,7 @@ pub enum StartError {
     Open(#[from] OpenError),
 }
 
-/// What makes it impossible to take part, found out later.
+/// Error, detected after startup, that prevents the host from taking part in the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     #[error(transparent)]
@@ -80,12 +80,13 @@ pub enum ClusterError {
     TooOld { used: FeatureLevel },
 }
 
-/// A host's running part. Its tasks end when it is dropped; `shutdown` also waits for them.
+/// A host's running cluster membership. Dropping it cancels its tasks; `shutdown` also waits for them.
 pub struct Cluster {
     node: NodeUuid,
     endpoint: Arc<MetaEndpoint>,
     client: MetaClient,
-    /// Only on a host that was started without a metadata replica, or with one that is being rebuilt.
+    /// Follows the table on other hosts. Set only if this host started without a metadata replica, or with one that is
+    /// being rebuilt.
     follower: Option<Arc<TableClient>>,
     seeds: Vec<String>,
     failure: watch::Receiver<Option<Arc<ClusterError>>>,
@@ -95,9 +96,9 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens what the host holds of the metadata group and goes on with whatever is unfinished: founding, registering.
-    /// Nothing is waited for; the host must serve [`Cluster::meta_service`] for the others to get on. `led` is what this
-    /// host leads, told to everybody who asks.
+    /// Opens the host's metadata replica, if any, and resumes founding or registration in the background. The host must
+    /// serve [`Cluster::meta_service`] for the other hosts to make progress. `led` lists the shards that this host
+    /// leads and is served to any caller.
     pub async fn start(
         options: ClusterOptions,
         token: ClusterToken,
@@ -113,8 +114,8 @@ impl Cluster {
             Some(replica) => Some(meta_replica::open(replica, &raft, engine.clone()).await?),
             None => None,
         };
-        // A later store begins empty: its host follows the others even where it holds a replica, which may have to be
-        // rebuilt first.
+        // A replacement store starts empty, so its metadata replica may have to be rebuilt first. The host therefore
+        // follows the table on other hosts even if it has a replica.
         let (follower, table) = match &own {
             Some((_, table)) if folder.store() == FIRST_STORE => (None, table.clone()),
             _ => {
@@ -174,7 +175,7 @@ impl Cluster {
         self.endpoint.group.get().map(Group::leadership)
     }
 
-    /// This host's replica of the metadata group, to hand leadership over before a stop.
+    /// Returns this host's replica of the metadata group, for transferring leadership before shutdown.
     pub fn meta_group(&self) -> Option<&Group> {
         self.endpoint.group.get()
     }
@@ -184,12 +185,12 @@ impl Cluster {
         self.endpoint.clone().into_service()
     }
 
-    /// Commits a command, here or wherever the metadata group is led; tries for at most 10 s.
+    /// Commits a command through the metadata leader, local or remote. Retries for at most 10 s.
     pub async fn propose(&self, command: MetaCommand) -> Result<MetaOutcome, MetaClientError> {
         propose(&self.endpoint, &self.client, &self.seeds, &command).await
     }
 
-    /// Ends the tasks and waits for them. The metadata replica stays open: its owner is the node.
+    /// Cancels the tasks and waits for them. The metadata replica stays open, because the Raft node owns it.
     pub async fn shutdown(&self) {
         self.cancelled.cancel();
         self.tasks.close();
@@ -199,7 +200,7 @@ impl Cluster {
         }
     }
 
-    /// Opens the replica of the metadata group once there is one to open, and keeps the group's members in line.
+    /// Opens the metadata replica once this host has one, and keeps the group's membership in sync with the table.
     fn spawn_meta_replica(
         &self,
         store: u32,
@@ -271,14 +272,14 @@ impl Cluster {
                 tracing::error!(%error, "this host cannot take part in the cluster");
                 failed.send_replace(Some(Arc::new(error)));
             }
-            // Held to the end: a closed channel would look like news to those who wait for a failure.
+            // Keep the sender until shutdown: closing the channel would wake the tasks that wait for a failure.
             cancelled.cancelled().await;
             drop(failed);
         });
     }
 }
 
-/// Where others can be asked: everybody named at the start but this host.
+/// Returns the seed addresses: all hosts named at startup except this one.
 fn seeds(options: &ClusterOptions, origin: &Origin) -> Result<Vec<String>, StartError> {
     let named = match origin {
         Origin::Founder { hosts, .. } => hosts,
@@ -291,7 +292,7 @@ fn seeds(options: &ClusterOptions, origin: &Origin) -> Result<Vec<String>, Start
     Ok(others)
 }
 
-/// A host that keeps its own entry and folder right, once there is a table.
+/// Keeps this host's table entry and data folder up to date, once a table exists.
 struct Member {
     endpoint: Arc<MetaEndpoint>,
     client: MetaClient,
@@ -301,10 +302,10 @@ struct Member {
 }
 
 impl Member {
-    /// Goes on for as long as the host takes part: the table may come late, and may say one day that the host has left.
+    /// Runs as long as the host is in the cluster: the table may arrive late, and may later mark the host as removed.
     ///
-    /// Registers at every start, whatever the table says here: an older copy of a folder brings an older table along, and
-    /// nobody tells replicas that were replaced what happened since.
+    /// Registers at every start, regardless of the local table. An old copy of a data folder contains an old table, and
+    /// replicas that were replaced receive no updates.
     async fn settle(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut watch = self.endpoint.table.clone();
         let mut registered = false;
@@ -329,7 +330,7 @@ impl Member {
         }
     }
 
-    /// A folder that knows its cluster must be of the one that its neighbours are of.
+    /// Checks that the data folder belongs to the same cluster as the seed hosts, if the folder records a cluster.
     async fn check_neighbours(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let Some(found) = folder.cluster() else { return Ok(()) };
         match neighbours::other_cluster(&self.client, &self.seeds, self.endpoint.node, found).await {
@@ -338,7 +339,7 @@ impl Member {
         }
     }
 
-    /// Tells the cluster where this host is. False if that could not be done yet.
+    /// Registers this host's address with the cluster. Returns false if the caller should retry.
     async fn register(&self) -> Result<bool, ClusterError> {
         let register = MetaCommand::RegisterNode {
             node: self.endpoint.node,
@@ -372,7 +373,7 @@ impl Member {
     }
 }
 
-/// Here first, since most hosts that propose lead; then wherever the metadata group is led.
+/// Proposes locally first, since most proposing hosts are the metadata leader. Otherwise forwards to the leader.
 async fn propose(
     endpoint: &MetaEndpoint,
     client: &MetaClient,
@@ -390,7 +391,7 @@ async fn propose(
         };
         let left = end.saturating_duration_since(Instant::now());
         let addresses = meta_addresses(endpoint, hint, seeds);
-        // Short rounds, because leadership may come to this host meanwhile.
+        // Use a short deadline, because this host may become leader in the meantime.
         match client.propose(&addresses, command, left.min(Duration::from_secs(1))).await {
             Err(MetaClientError::Unreachable { .. } | MetaClientError::NotLeader { .. })
             | Err(MetaClientError::Unknown { .. } | MetaClientError::NoAddress)

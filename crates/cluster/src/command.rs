@@ -11,15 +11,15 @@ use crate::table::{Node, Replica, Secret, TableRevision, TokenKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetaCommand {
     Bootstrap(Box<Bootstrap>),
-    /// Adds a node, Up and holding nothing, or takes note of a known node's new address and zone. With a higher store
-    /// number than is known, every replica that the node held gets a new id: its store is gone.
+    /// Adds a node (state Up, no replicas), or updates a known node's address and zone. A higher store number than the
+    /// recorded one means that the node lost its store, so each of its replicas gets a new id.
     RegisterNode {
         node: NodeUuid,
         address: String,
         zone: String,
         store: u32,
     },
-    /// The shard's group has committed its first entry. Replicas whose store is gone since get new ids.
+    /// Records that the shard's group has committed its first entry. Replicas whose store was lost get new ids.
     ActivateShard {
         shard: ShardId,
     },
@@ -29,15 +29,15 @@ pub enum MetaCommand {
     CreateTokenKey {
         key: TokenKey,
     },
-    /// Every node understands this level. The table's never falls.
+    /// Records that every node supports this feature level. The table's level never decreases.
     RaiseFeatureLevel {
         level: FeatureLevel,
-        /// Revision of the table whose nodes were asked.
+        /// Revision of the table whose nodes were asked for their feature level.
         asked: TableRevision,
     },
 }
 
-/// Makes the table. Holds the finished plan, so that applying it decides nothing.
+/// Command that creates the table. Contains the complete placement, so applying it involves no decisions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
     pub cluster: ClusterUuid,
@@ -51,10 +51,10 @@ pub struct Bootstrap {
     pub token_key: TokenKey,
 }
 
-/// Where the replicas of a shard should stand.
+/// The nodes planned to hold a shard's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedShard {
     pub nodes: Vec<NodeUuid>,
-    /// Position in `nodes` of the one that should lead.
+    /// Index in `nodes` of the preferred leader.
     pub preferred_leader: usize,
 }

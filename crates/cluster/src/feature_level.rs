@@ -1,8 +1,8 @@
-//! Raises the cluster's feature level once every host understands a higher one.
+//! Raises the cluster's feature level once every host supports a higher one.
 //!
-//! What a host understands is asked of it, never registered: in the metadata group's log that would itself be something new,
-//! at which an old replica stops. Until the level has risen a cluster can go back to the version before. After that an old
-//! host is not registered any more.
+//! The leader probes each host for its supported level. Hosts do not register their level, because that would be a new
+//! kind of entry in the metadata log, and an old replica would stop at it. Until the level is raised, a cluster can be
+//! downgraded to the previous version. After that, an old host cannot register.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::command::MetaCommand;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{ClusterTable, Node, NodeState};
 
-/// Before hosts are asked again of which one is old, or does not answer.
+/// Delay before probing the hosts again when one of them is old or does not answer.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// Does so whenever this host leads the metadata group, for as long as there is a higher level.
+/// Tries to raise the feature level whenever this host leads the metadata group and a higher level exists.
 pub(crate) async fn keep_raised(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
     let (mut leadership, mut tables) = (group.leadership(), endpoint.table.clone());
     loop {
@@ -52,7 +52,7 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
     }
 }
 
-/// A host that does not answer may be an old one.
+/// Returns the highest level that all hosts support. A host that did not answer counts as the oldest version.
 fn understood_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
     let understood = answers.iter().map(|(node, answer)| {
         // Another host may have the address now.
@@ -62,13 +62,13 @@ fn understood_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
     understood.min().unwrap_or(FeatureLevel::LATEST).min(FeatureLevel::LATEST)
 }
 
-/// The level that a host says it understands. Version 0.1.0 does not say, which reads as 0.
+/// Converts the level that a host reports. Version 0.1.0 reports none, which decodes as 0.
 pub(crate) fn understood(said: u32) -> FeatureLevel {
     FeatureLevel(said).max(FeatureLevel::FIRST)
 }
 
-/// Returns why a host is not registered that would stop at the log entries of the others. Version 0.1.0 does not look at
-/// the level of its cluster.
+/// Returns the reason for rejecting a host that is too old to apply the cluster's log entries. The check is made here
+/// because version 0.1.0 does not check its cluster's level itself.
 pub(crate) fn too_old_to_register(
     table: Option<&ClusterTable>,
     command: &MetaCommand,

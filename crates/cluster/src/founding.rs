@@ -1,15 +1,14 @@
-//! How a cluster is born.
+//! Creates a new cluster from its initial hosts.
 //!
 //! ```text
 //!  every initial host answers "same list, same token"
 //!     └─ none has a log yet ──► each metadata host initialises group 0 with the same members
 //!          └─ group 0 has a leader ──► it proposes Bootstrap: the table exists
 //! ```
-//! Members are written down with their node uuids, so a host whose folder was emptied in between is another node to
-//! everybody: its votes are not asked for, and it can never stand in for the replica that was lost. Whatever step a host
-//! is stopped in, its next start goes on from what group 0 holds. A host that lost its store meanwhile takes no part: the
-//! first members and the first table name its first store, which answers nothing, and once there is a table it registers
-//! the next one and is given new replicas.
+//! Members are recorded with their node uuids. A host whose folder was emptied in between is therefore a different
+//! node: it is not asked to vote and cannot act as the lost replica. A host that stops at any step resumes from the
+//! state of group 0. A host that lost its store meanwhile takes no part in founding, because the initial membership and
+//! table refer to its first store. Once the table exists, that host registers its next store and gets new replicas.
 
 mod plan;
 
@@ -31,17 +30,18 @@ use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{Node, NodeState, Replica, Secret, TableError, TokenKey};
 use crate::token::hosts_hash;
 
-/// How often hosts that are not there yet are asked again.
+/// Interval between probes of initial hosts that are not reachable yet.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a new cluster begins with. Only the host that happens to lead first uses its own; give all hosts the same.
+/// Initial settings of a new cluster. Only the first leader's settings are used, so give all hosts the same.
 #[derive(Debug, Clone)]
 pub struct FoundingOptions {
-    /// Power of two up to 4,096; fixed for ever. Aim for 10 shards a node of the largest size expected. Default 128.
+    /// A power of two up to 4,096; cannot be changed later. Aim for 10 shards per node at the largest expected cluster
+    /// size. Default 128.
     pub shard_count: u16,
-    /// Replicas of a shard; fewer while there are fewer hosts. Default 3.
+    /// Replicas per shard, capped at the number of hosts. Default 3.
     pub replication: usize,
-    /// Default `default`.
+    /// The first project. Its default name is `default`.
     pub project: ProjectId,
     /// The project's first token key. Default none: one is drawn at random.
     pub token_key: Option<TokenKey>,
@@ -58,7 +58,7 @@ impl Default for FoundingOptions {
     }
 }
 
-/// Why a cluster cannot be born from these hosts. None of these heals by waiting.
+/// Error that prevents these hosts from founding a cluster. Retrying does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FoundingError {
     #[error("{address} was started with another cluster token: give all initial hosts the same")]
@@ -90,7 +90,7 @@ pub enum FoundingError {
     Random(String),
 }
 
-/// One metadata host's part in it.
+/// Runs the founding steps on one metadata host.
 pub(crate) struct Founder {
     pub client: MetaClient,
     pub endpoint: Arc<MetaEndpoint>,
@@ -101,7 +101,7 @@ pub(crate) struct Founder {
 }
 
 impl Founder {
-    /// Returns once there is a table, or when there never will be one.
+    /// Returns once the table exists, or when founding has failed for good.
     pub async fn run(self) -> Result<(), FoundingError> {
         self.initialise().await?;
         self.bootstrap().await
@@ -110,7 +110,7 @@ impl Founder {
     async fn initialise(&self) -> Result<(), FoundingError> {
         while !self.group.is_initialized().await {
             match self.probe_all().await? {
-                // One that has a log was quicker than us and reaches us as a member.
+                // If another host already has a log, it initialized the group first and will contact us as a member.
                 Some(answers) if answers.iter().all(|answer| !answer.initialised) => {
                     match self.group.initialize(self.members(&answers)).await {
                         Ok(()) => tracing::info!(members = ?self.hosts, "initialised the metadata group"),
@@ -128,7 +128,7 @@ impl Founder {
     async fn bootstrap(&self) -> Result<(), FoundingError> {
         let mut table: TableWatch = self.endpoint.table.clone();
         let mut leadership = self.group.leadership();
-        // Drawn once: proposing again after an unknown outcome must not be another cluster.
+        // Generated once: a retry after an unknown outcome must propose the same cluster.
         let (cluster, secret) = (new_cluster()?, random_secret()?);
         let token_key = match &self.options.token_key {
             Some(key) => key.clone(),
@@ -159,17 +159,17 @@ impl Founder {
     async fn propose(&self, bootstrap: Bootstrap) -> Result<(), FoundingError> {
         let cluster = bootstrap.cluster;
         match self.endpoint.commit(&MetaCommand::Bootstrap(Box::new(bootstrap))).await {
-            Ok(_) => tracing::info!(%cluster, "the cluster exists"),
-            // Another leader was quicker: its table arrives.
+            Ok(_) => tracing::info!(%cluster, "created the cluster"),
+            // Another leader bootstrapped the cluster first; its table is used.
             Err(CommitError::Refused(_)) if self.endpoint.table.borrow().is_some() => {}
             Err(CommitError::Refused(reason)) => return Err(FoundingError::Refused(reason)),
-            // Looked at again after a pause.
+            // The caller retries after a pause.
             Err(CommitError::NotLeader { .. } | CommitError::Unknown | CommitError::Overloaded) => {}
         }
         Ok(())
     }
 
-    /// The answers of all initial hosts in the list's order; none while one of them is not there.
+    /// Returns the probe responses of all initial hosts in list order, or `None` if any host is unreachable.
     async fn probe_all(&self) -> Result<Option<Vec<ProbeAnswer>>, FoundingError> {
         let probes = self.hosts.iter().map(|host| self.client.probe(host, self.endpoint.node));
         let mut answers = Vec::with_capacity(self.hosts.len());
@@ -177,10 +177,10 @@ impl Founder {
             match answer {
                 Ok(answer) => answers.push(answer),
                 Err(MetaClientError::Token { address }) => return Err(FoundingError::Token { address }),
-                Err(error) => tracing::debug!(%error, "an initial host is not there yet"),
+                Err(error) => tracing::debug!(%error, "an initial host is not reachable yet"),
             }
         }
-        // What is wrong with those that answered is worth saying before the rest is there.
+        // Report misconfigured hosts without waiting for the remaining hosts to answer.
         self.check(&answers)?;
         Ok(Some(answers).filter(|answers| answers.len() == self.hosts.len()))
     }
@@ -245,7 +245,7 @@ impl Founder {
     }
 }
 
-/// The list's first hosts, with ids by its order.
+/// Returns the initial metadata replicas: the first hosts of the list, numbered in list order.
 fn meta_replicas(answers: &[ProbeAnswer]) -> Vec<Replica> {
     let replica =
         |(id, answer): (u64, &ProbeAnswer)| Replica { replica: ReplicaId(id), node: answer.node, store: FIRST_STORE };

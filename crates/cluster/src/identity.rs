@@ -1,10 +1,11 @@
-//! What a data folder remembers about itself: which node it is, of which cluster, in which format.
+//! The identity of a data folder: its node, its cluster and its data format.
 //!
-//! Written before anything else in the folder, and compared before anything else is read, so that a folder that was
-//! mixed up is refused instead of joined to the wrong cluster. Changes replace the file as a whole: the old or the new
-//! identity survives a power cut, never half of one.
+//! The identity file is written before anything else in the folder and checked before anything else is read, so a
+//! folder of another cluster is rejected. Changes replace the file atomically: a power cut leaves the old or the new
+//! identity.
 //!
-//! It also numbers the node's stores (see [`store`]): a store that was condemned is never used again.
+//! The file also numbers the node's stores (see [`store`]): a store that was condemned (marked unusable) is never used
+//! again.
 
 mod file;
 pub mod store;
@@ -29,14 +30,14 @@ pub const DATA_FORMAT: u32 = 1;
 const FILE: &str = "conclave-identity";
 const NEW_FILE: &str = "conclave-identity.new";
 
-/// How the node came into its cluster; fixed by the folder's first start.
+/// The way the node entered its cluster. Fixed when the data folder is first used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// One of the hosts that a new cluster is born from.
+    /// One of the initial hosts of a new cluster.
     Founder {
-        /// Internal addresses, the same list on every one of them.
+        /// Internal addresses of the initial hosts. The list is the same on each of them.
         hosts: Vec<String>,
-        /// This host's place in the list, from 0.
+        /// This host's index in the list, from 0.
         position: usize,
     },
     /// Joined a cluster that existed.
@@ -44,7 +45,7 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// A founder that is reached at `advertise`.
+    /// Returns the origin of a founding host whose address is `advertise`.
     pub fn founder(hosts: Vec<String>, advertise: &str) -> Result<Origin, FolderError> {
         if let Some(bad) = hosts.iter().find(|host| crate::table::check_address(host).is_err()) {
             return Err(FolderError::InitialHosts(format!("{bad:?} is not host:port")));
@@ -58,8 +59,8 @@ impl Origin {
         }
     }
 
-    /// The replica of the metadata group that this node was born with: the list's first three hosts hold one, its first
-    /// five from five on.
+    /// Returns this node's initial metadata replica, if any. The first three hosts of the list hold one, or the first
+    /// five if there are five or more hosts.
     pub fn meta_replica(&self) -> Option<ReplicaId> {
         match self {
             Origin::Founder { hosts, position } if *position < meta_hosts(hosts.len()) => {
@@ -70,7 +71,7 @@ impl Origin {
     }
 }
 
-/// How many of the initial hosts hold the metadata group.
+/// Returns the number of initial hosts that hold a metadata replica.
 pub(crate) fn meta_hosts(hosts: usize) -> usize {
     match hosts {
         0..=2 => hosts,
@@ -79,7 +80,7 @@ pub(crate) fn meta_hosts(hosts: usize) -> usize {
     }
 }
 
-/// Why a data folder is not opened. Each message says what was found, what was expected and what to do.
+/// Error from opening a data folder. Each message says what was found, what was expected and what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     #[error("{path}: {what} failed: {source}", path = path.display())]
@@ -110,7 +111,7 @@ pub enum FolderError {
         path = path.display()
     )]
     Unknown { path: PathBuf },
-    /// Nobody else holds what a host that is its whole cluster has lost.
+    /// The only host of a cluster lost its store, so there is no peer to rebuild from.
     #[error(
         "the store in {store} cannot be used ({reason}), and this host is its whole cluster, so nobody can rebuild what it \
          held: bring the whole data folder back from a copy, or start with an empty one as a new cluster",
@@ -130,7 +131,7 @@ pub struct DataFolder {
     origin: Origin,
 }
 
-/// The identity file. Whoever changes a fact holds the record until the file is replaced, so no change undoes another.
+/// The identity file. A writer holds the lock on `record` until the file is replaced, so no update is lost.
 #[derive(Debug)]
 struct Identity {
     path: PathBuf,
@@ -138,7 +139,7 @@ struct Identity {
 }
 
 impl DataFolder {
-    /// Opens a folder that was started like this before, or makes an empty or missing one a new node's.
+    /// Opens a folder that has the same token and origin, or initializes an empty or missing folder for a new node.
     pub fn open(path: impl Into<PathBuf>, token: &ClusterToken, origin: Origin) -> Result<DataFolder, FolderError> {
         let path = path.into();
         fs::create_dir_all(&path).map_err(|source| io_error(&path, "creating the folder", source))?;
@@ -154,7 +155,7 @@ impl DataFolder {
         }
     }
 
-    /// Opens the folder of a node that was started before, the way it was started then.
+    /// Opens the folder of an existing node, using the origin recorded in it.
     pub fn open_known(path: impl Into<PathBuf>, token: &ClusterToken) -> Result<DataFolder, FolderError> {
         let path = path.into();
         let file = path.join(FILE);
@@ -193,7 +194,7 @@ impl DataFolder {
         &self.origin
     }
 
-    /// Fixes the cluster, for ever. Does nothing when it is known already.
+    /// Records the cluster id permanently. Does nothing if that id is already recorded.
     pub fn learn_cluster(&self, cluster: ClusterUuid) -> Result<(), FolderError> {
         self.identity.change(|record| match record.cluster {
             Some(found) if found != cluster => {
@@ -230,7 +231,7 @@ impl DataFolder {
 }
 
 impl Identity {
-    /// Changes the record, on disk first; writes nothing if it stays as it is.
+    /// Updates the record, on disk first. Writes nothing if the record is unchanged.
     fn change(&self, change: impl FnOnce(&mut FolderRecord) -> Result<(), FolderError>) -> Result<(), FolderError> {
         let mut present = self.record.lock();
         let mut next = present.clone();
@@ -263,7 +264,7 @@ fn describe(origin: &Origin) -> String {
     }
 }
 
-/// An interrupted first write may be there, and what file systems put into every new volume.
+/// Checks that the folder is empty, apart from `lost+found` and the temporary file of an interrupted first write.
 fn check_empty(path: &Path) -> Result<(), FolderError> {
     let list = |source| io_error(path, "listing", source);
     for entry in fs::read_dir(path).map_err(list)? {
@@ -275,7 +276,7 @@ fn check_empty(path: &Path) -> Result<(), FolderError> {
     Ok(())
 }
 
-/// The new file is on disk before it takes the old one's name, and the name is on disk before this returns.
+/// Replaces the identity file atomically: syncs the new file, renames it, then syncs the folder.
 fn write_record(folder: &Path, record: &FolderRecord) -> Result<(), FolderError> {
     let (new, file) = (folder.join(NEW_FILE), folder.join(FILE));
     let mut written = fs::File::create(&new).map_err(|source| io_error(&new, "creating", source))?;
@@ -286,7 +287,7 @@ fn write_record(folder: &Path, record: &FolderRecord) -> Result<(), FolderError>
     fs::rename(&new, &file).map_err(|source| io_error(&file, "replacing", source))?;
     let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
     synced.map_err(|source| io_error(folder, "syncing the folder", source))?;
-    // A folder that was just made must itself survive.
+    // Sync the parent too, so that a newly created folder survives a power cut.
     match folder.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         Some(parent) => fs::File::open(parent)
             .and_then(|parent| parent.sync_all())

@@ -1,7 +1,7 @@
-//! Leader hints: who leads which shard, as the hosts themselves say.
+//! Leader hints: the leader of each shard, as reported by the hosts.
 //!
-//! They are hints. They are stored nowhere, and a reader that follows an old one is corrected by the host it reaches; so
-//! routing goes on without the metadata group.
+//! Hints are not persisted and may be stale. A caller that follows a stale hint is redirected by the host it reaches,
+//! so routing works without the metadata group.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use conclave_types::{FeatureLevel, ReplicaId, ShardId};
 
 use crate::table::{TableError, check_address};
 
-/// One leadership of one shard.
+/// The reported leader of one shard in one term.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     pub shard: ShardId,
-    /// Of two claims the higher term counts.
+    /// Raft term. The hint with the higher term wins.
     pub term: u64,
     pub replica: ReplicaId,
     /// `host:port` of the leader's internal listener.
@@ -25,7 +25,7 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaderHints {
     shards: BTreeMap<ShardId, LeaderHint>,
-    /// By address.
+    /// Feature level by host address.
     levels: BTreeMap<String, FeatureLevel>,
 }
 
@@ -48,7 +48,7 @@ impl LeaderHints {
         self.levels.insert(address.to_owned(), level) != Some(level)
     }
 
-    /// Takes the hints in that are not older than what is known. True if that changed anything.
+    /// Stores each hint that is not older than the known one for its shard. Returns true if anything changed.
     pub fn merge(&mut self, hints: impl IntoIterator<Item = LeaderHint>) -> bool {
         let mut changed = false;
         for hint in hints {

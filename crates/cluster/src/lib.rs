@@ -1,14 +1,14 @@
-//! The cluster's own state: who belongs to it, who holds which shard, which projects and keys there are.
+//! Cluster metadata: the nodes, the placement of shards, the projects and the token keys.
 //!
-//! One metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches it. The table changes by
-//! [`MetaCommand`]s alone, and applying one decides nothing that its proposer could have decided.
+//! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches it. Only
+//! [`MetaCommand`]s change the table, and decisions are made by the proposer, not when a command is applied.
 //!
-//! This crate must not know rooms, openraft, RocksDB or what a host does with a shard that it holds. Rooms are served
-//! without it: what is lost while the metadata group is down are changes to the table, nothing else.
+//! This crate must not depend on rooms, openraft, RocksDB or what a host does with its shards. While the metadata group
+//! is down, rooms are still served; only changes to the table are unavailable.
 //!
-//! Start with [`table`] and [`command`], then [`machine`] (the group's state), [`identity`] (what a data folder
-//! remembers), [`founding`] (how a cluster is born), [`membership`] (how groups come to the members that the table lists),
-//! and [`cluster`] (what a host starts).
+//! Start with [`table`] and [`command`], then [`machine`] (the group's state machine), [`identity`] (a data folder's
+//! identity), [`founding`] (cluster creation), [`membership`] (syncing Raft membership with the table), and [`cluster`]
+//! (the entry point for a host).
 
 pub mod apply;
 pub mod client;
@@ -47,5 +47,5 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// The newest table a process knows; none while there is no cluster yet.
+/// Watches the newest table known to this process. Holds `None` until the cluster exists.
 pub type TableWatch = watch::Receiver<Option<Arc<ClusterTable>>>;

@@ -14,27 +14,27 @@ use crate::table::{ClusterTable, TableRevision};
 /// Group 0, class 0x01.
 const TABLE_KEY: [u8; 3] = [0, 0, 1];
 
-/// What a command came to.
+/// Result of an applied command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetaOutcome {
     /// Revision of the table after the command.
     pub revision: TableRevision,
-    /// False: the table already was as the command asked.
+    /// False if the table was already in the requested state.
     pub changed: bool,
 }
 
-/// The type of every reply.
+/// The reply type of the metadata state machine.
 pub(crate) type MetaReply = Result<MetaOutcome, MetaRefusal>;
 
 pub struct MetaMachine {
     engine: Arc<dyn Engine>,
-    /// After the last `apply`; may be ahead of what is published.
+    /// The table after the last `apply`. May be newer than the published table.
     table: Option<Arc<ClusterTable>>,
     published: watch::Sender<Option<Arc<ClusterTable>>>,
 }
 
 impl MetaMachine {
-    /// The machine on what the engine holds, and the table it publishes.
+    /// Loads the state machine from the engine. Also returns a watch on the table that it publishes.
     pub fn open(engine: Arc<dyn Engine>) -> Result<(MetaMachine, TableWatch), EngineError> {
         let table = load(engine.as_ref())?;
         let (published, watch) = watch::channel(table.clone());
@@ -88,7 +88,7 @@ impl StateMachine for MetaMachine {
     }
 }
 
-/// Wakes readers only when there is something new.
+/// Publishes the table, waking watchers only if its revision changed.
 fn publish(published: &watch::Sender<Option<Arc<ClusterTable>>>, table: Option<Arc<ClusterTable>>) {
     published.send_if_modified(|current| {
         let is_new = revision_of(current) != revision_of(&table);

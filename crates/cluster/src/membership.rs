@@ -1,13 +1,13 @@
-//! Makes a group's members what the table lists.
+//! Reconciles a Raft group's membership with the cluster table.
 //!
-//! Whoever leads a group compares; there is no record of a move that could be left half done, so whoever leads next goes
-//! on from what it finds. A listed replica that is no member yet gets the log without a vote; once all of them have it,
-//! one change makes exactly the listed ones voters. Writes go on during all of it.
+//! The group's leader compares the two. No intermediate state is recorded, so a new leader simply continues from the
+//! current membership. Each listed replica that is not yet a member is added as a learner. Once all learners have
+//! caught up, one membership change makes exactly the listed replicas the voters. Writes continue throughout.
 //!
-//! A leader with an old table does no harm. It would bring back replicas that a newer table has replaced, but a member is
-//! only given a vote after it has answered with the log, and replaced ids answer nowhere: it waits until it hears of the
-//! newer table, or of its successor. What it adds meanwhile has no vote, and the next to lead takes it out again. Raft
-//! itself refuses a change by a leader that was deposed, and one that was made from members that have changed since.
+//! A leader with a stale table is harmless. It may re-add a replaced replica as a learner, but a replaced id never
+//! answers, so it never catches up or becomes a voter. The leader waits until it sees the newer table or is deposed,
+//! and the next leader removes that learner. Raft itself rejects a change by a deposed leader, and a change based on an
+//! outdated membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,43 +19,43 @@ use tokio::time::{sleep, timeout};
 use crate::TableWatch;
 use crate::table::ClusterTable;
 
-/// A new member that lacks no more entries than this is given its vote; the others commit without it meanwhile.
+/// A learner at most this many entries behind is promoted to voter. The others commit without it while it catches up.
 const CAUGHT_UP_WITHIN: u64 = 256;
-/// Between two looks at how far a new member has come, which nobody is told of.
+/// Interval for polling a learner's replication progress, for which there is no notification.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// The members of one group, with where they are reached.
+/// The members of one group, with their addresses.
 pub type Members = BTreeMap<ReplicaId, PeerAddress>;
 
-/// What brings a group closer to what the table lists.
+/// The next action that moves a group's membership towards the one in the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// Nothing is left to do.
     Done,
-    /// These have no vote and are not listed.
+    /// Remove these learners, which the table does not list.
     Remove(BTreeSet<ReplicaId>),
-    /// This one is listed and no member yet.
+    /// Add this replica, which the table lists, as a learner.
     Add(ReplicaId, PeerAddress),
-    /// A new member does not have the log yet.
+    /// Wait for a learner to catch up.
     Wait,
-    /// All who are listed have the log: they become the voters, and nobody else.
+    /// All listed replicas have caught up: make exactly these the voters.
     Vote(BTreeSet<ReplicaId>),
 }
 
-/// How an attempt ended.
+/// Result of one attempt to reconcile a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reconciled {
-    /// The members are those of the table; so many changes of the voters it took.
+    /// The membership matches the table. `changes` is the number of voter changes made.
     Equal { changes: u64 },
-    /// This replica does not lead the group any more; whoever does goes on.
+    /// This replica is no longer the leader. The new leader continues.
     NotLeading,
-    /// Not in this time: a new member does not answer yet, or a majority does not.
+    /// Timed out: a new member or a majority is not answering.
     NotYet,
-    /// Not now; worth another attempt.
+    /// Raft rejected the change. A later attempt may succeed.
     Refused(MembershipError),
 }
 
-/// The members of a group as the table lists them.
+/// Returns the members that the table lists for a group.
 pub fn listed(table: &ClusterTable, group: GroupId) -> Members {
     let members = table.members(group);
     members
@@ -63,10 +63,10 @@ pub fn listed(table: &ClusterTable, group: GroupId) -> Members {
         .collect()
 }
 
-/// What to do next for a group that this replica leads. Where members are reached is not compared: peers are found by
-/// their node.
+/// Returns the next membership action for a group that this replica leads. Addresses are not compared, because peers
+/// are looked up by node id.
 pub fn next_step(status: &GroupStatus, listed: &Members) -> Step {
-    // A table always lists somebody; without any the group would be given up.
+    // A valid table lists at least one member. Never change a group to an empty membership.
     if listed.is_empty() {
         return Step::Done;
     }
@@ -92,8 +92,8 @@ fn has_log(status: &GroupStatus, replica: ReplicaId) -> bool {
     matched.is_some_and(|matched| matched + CAUGHT_UP_WITHIN >= status.last.unwrap_or_default())
 }
 
-/// Takes one step after the other, as long as this replica leads and for at most `patience`. Dropping it leaves the group
-/// somewhere between two steps, from where the next attempt goes on.
+/// Changes the membership step by step while this replica leads, for at most `patience`. Safe to cancel: the next
+/// attempt continues from the last completed step.
 pub async fn reconcile(group: &Group, table: &TableWatch, patience: Duration) -> Reconciled {
     let mut leadership = group.leadership();
     let no_longer_leads = async {
@@ -119,18 +119,18 @@ async fn take_steps(group: &Group, table: &TableWatch) -> Reconciled {
                 Ok(())
             }
             Step::Remove(strays) => {
-                tracing::info!(group = group.id().0, ?strays, "members that the table does not list leave");
+                tracing::info!(group = group.id().0, ?strays, "removing learners that the table does not list");
                 group.remove_learners(strays).await
             }
             Step::Add(replica, address) => {
-                tracing::info!(group = group.id().0, replica = replica.0, address = address.address, "a new member");
+                tracing::info!(group = group.id().0, replica = replica.0, address = address.address, "adding a learner");
                 group.add_learner(replica, address).await
             }
             Step::Vote(voters) => {
                 let voted = group.change_members(voters.clone()).await;
                 if voted.is_ok() {
                     changes += 1;
-                    tracing::info!(group = group.id().0, ?voters, "the voters are those that the table lists");
+                    tracing::info!(group = group.id().0, ?voters, "changed the voters to match the table");
                 }
                 voted
             }
@@ -191,7 +191,7 @@ mod tests {
         let listed = members(&[1, 2, 9]);
         let between = GroupStatus { changing: true, ..status(&[1, 2, 3, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
-        // The union looks complete where the new voters are a part of the old ones.
+        // In joint consensus, the union of old and new voters can already equal the listed set.
         let between = GroupStatus { changing: true, ..status(&[1, 2, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
     }

@@ -1,8 +1,9 @@
-//! This host's replica of the metadata group: opened at the start, or once the table lists a new one for it.
+//! Opens this host's replica of the metadata group, at startup or once the table assigns it a new one.
 //!
-//! A founder's first store holds the replica that the host was born with. A later store is empty: it must not found a
-//! cluster nor vote under the lost id, so the host follows the table from others until the table lists a replica for this
-//! store. That id is recorded before the replica opens; crash between the two: the next start opens it from the record.
+//! A founding host's first store holds its initial replica. A replacement store is empty, so it must neither found a
+//! cluster nor vote under the lost replica id. The host follows the table on other hosts until the table lists a
+//! replica for this store. That id is persisted before the replica opens, so after a crash the next start opens the
+//! same replica.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,14 +21,14 @@ use crate::membership::{Reconciled, Step, listed, next_step, reconcile};
 use crate::service::MetaEndpoint;
 use crate::table_client::TableClient;
 
-/// Where a store names the replica that was handed out for it.
+/// Key under which a store records the id of the metadata replica assigned to it.
 const RECORD: &[u8] = b"M";
-/// How long one attempt to bring the members in line may take.
+/// Timeout of one attempt to reconcile the membership.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Before the next attempt.
+/// Delay before the next attempt.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// The replica that this store holds, as far as it knows.
+/// Returns the id of the metadata replica in this store, if one is known.
 pub(crate) fn known(folder: &DataFolder, engine: &dyn Engine) -> Result<Option<ReplicaId>, EngineError> {
     match folder.store() {
         FIRST_STORE => Ok(folder.origin().meta_replica()),
@@ -57,7 +58,7 @@ pub(crate) async fn open(
     Ok((raft.open(GroupId::META, replica, Box::new(machine)).await?, table))
 }
 
-/// Hands what a replica of this host knows to everybody here who follows the table from outside.
+/// Forwards each table from this host's own replica to the host's `TableClient`.
 pub(crate) async fn offer_tables(mut own: TableWatch, follower: Arc<TableClient>) {
     loop {
         let table = own.borrow_and_update().clone();
@@ -70,7 +71,7 @@ pub(crate) async fn offer_tables(mut own: TableWatch, follower: Arc<TableClient>
     }
 }
 
-/// Waits until the table lists a replica for this store of a host that has none, and opens it.
+/// Waits until the table assigns a metadata replica to this store, then opens it.
 pub(crate) async fn adopt(
     endpoint: &MetaEndpoint,
     store: u32,
@@ -93,13 +94,13 @@ async fn handed_out(endpoint: &MetaEndpoint, store: u32) -> ReplicaId {
             return listed.replica;
         }
         if table.changed().await.is_err() {
-            // Nobody follows the table any more: the host is stopping.
+            // The table's sender was dropped, so the host is shutting down.
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// Makes the metadata group's members those of the table, whenever this host leads it.
+/// Keeps the metadata group's membership in sync with the table whenever this host is its leader.
 pub(crate) async fn keep_members(group: Group, mut table: TableWatch) {
     let mut leadership = group.leadership();
     loop {

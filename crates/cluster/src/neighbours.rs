@@ -1,9 +1,9 @@
-//! Is this folder of the cluster that stands at these addresses?
+//! Detects a data folder that belongs to a different cluster than the other hosts.
 //!
-//! A founder's folder from another cluster with the same list and token opens well: its own replica of the metadata
-//! group holds the other cluster's table, and its peers refuse it without a word to whoever started it. So it asks the
-//! other hosts which cluster they are of. One host with a wrong folder must not drive away those with the right ones:
-//! only when all others, and at least two, are of one other cluster, is it this folder that is wrong.
+//! A founder's folder from another cluster with the same host list and token opens without error. Its metadata replica
+//! holds the other cluster's table, and its peers reject it without the operator noticing. So the host asks the other
+//! hosts for their cluster id. One host with a wrong folder must not stop the correct ones: a folder counts as wrong
+//! only if all other hosts, and at least two, report the same different cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,12 +14,13 @@ use tokio::time::sleep;
 
 use crate::client::MetaClient;
 
-/// Before those who did not answer are asked again.
+/// Delay before probing the hosts again.
 const AGAIN: Duration = Duration::from_secs(1);
-/// With fewer it cannot be told who is wrong.
+/// Minimum number of other hosts needed to decide which side has the wrong folder.
 const MIN_OTHERS: usize = 2;
 
-/// Returns once another host is of `ours`, or the other cluster that all others are of.
+/// Probes until another host reports cluster `ours` (returns `None`), or all report the same different cluster (returns
+/// its id).
 pub(crate) async fn other_cluster(
     client: &MetaClient,
     others: &[String],

@@ -8,12 +8,12 @@ use crate::token::{ClusterToken, Purpose, from_hex, hex};
 /// Metadata key of the proof.
 pub const METADATA_KEY: &str = "conclave-cluster-proof";
 
-/// What a caller sends under [`METADATA_KEY`].
+/// Returns the value that a caller sends under [`METADATA_KEY`].
 pub fn metadata_value(token: &ClusterToken) -> MetadataValue<Ascii> {
     hex(&token.proof(Purpose::Meta, &[])).parse().expect("hexadecimal digits are valid metadata")
 }
 
-/// Checks that a call comes from somebody who has the cluster token.
+/// Checks that the caller has the cluster token.
 pub fn check(token: &ClusterToken, metadata: &MetadataMap) -> Result<(), Status> {
     let proof = metadata.get(METADATA_KEY).and_then(|value| value.to_str().ok()).and_then(from_hex);
     match proof {

@@ -27,7 +27,7 @@ use crate::table::TableRevision;
 use crate::table::wire::node_uuid;
 use crate::token::{ClusterToken, Purpose};
 
-/// What the service answers from. One a host.
+/// State behind the metadata service. Each host has one.
 pub struct MetaEndpoint {
     pub(crate) token: ClusterToken,
     pub(crate) node: NodeUuid,
@@ -37,12 +37,12 @@ pub struct MetaEndpoint {
     pub(crate) table: TableWatch,
     /// The shards this host leads.
     pub(crate) leaders: watch::Receiver<LeaderHints>,
-    /// This host's replica of the metadata group; may come later.
+    /// This host's replica of the metadata group. May be set after startup.
     pub(crate) group: OnceLock<Group>,
     pub(crate) cancelled: CancellationToken,
 }
 
-/// Why this host could not commit a command.
+/// Reason why this host could not commit a command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CommitError {
     #[error("this host does not lead the metadata group")]
@@ -75,7 +75,7 @@ impl MetaEndpoint {
         (*reply).map_err(|refusal| CommitError::Refused(refusal.to_string()))
     }
 
-    /// The membership keeps the address a node was born with; the table knows where it is now.
+    /// Returns a member's current address from the table. The Raft membership only has the node's original address.
     fn current_address(&self, member: conclave_raft::PeerAddress) -> String {
         let table = self.table.borrow();
         let known = member.node.and_then(|node| table.as_ref()?.node(node).map(|node| node.address.clone()));
@@ -122,7 +122,7 @@ impl MetaService for MetaEndpoint {
     ) -> Result<Response<Self::WatchTableStream>, Status> {
         proof::check(&self.token, request.metadata())?;
         let known = TableRevision(request.into_inner().known_revision);
-        // Tables that come while one is being sent are skipped: the reader wants the newest, not each.
+        // Revisions published during a send are skipped: the reader needs only the newest table.
         let tables = stream::unfold((self.table.clone(), known), |(mut watch, known)| async move {
             let is_newer =
                 |table: &Option<Arc<crate::ClusterTable>>| table.as_ref().is_some_and(|table| table.revision > known);
@@ -184,7 +184,7 @@ fn status(error: CommitError) -> Status {
     match error {
         CommitError::NotLeader { leader } => {
             let mut status = Status::unavailable(message);
-            // Empty when unknown: the key alone says that another host may lead.
+            // The value is empty if the leader is unknown. The key alone tells the client to try another host.
             if let Ok(value) = leader.unwrap_or_default().parse() {
                 status.metadata_mut().insert(LEADER_KEY, value);
             }

@@ -13,10 +13,11 @@ use std::sync::Arc;
 use conclave_types::limits::MAX_SHARDS;
 use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId};
 
-/// Replica ids below this are the metadata group's first members', by their place in the list of initial hosts.
+/// Replica ids below this are reserved for the initial metadata replicas, numbered by position in the list of initial
+/// hosts.
 pub const FIRST_ALLOCATED_REPLICA: ReplicaId = ReplicaId(1_000);
 
-/// Shortest secret of a token key, in bytes: as long as the hash it keys.
+/// Minimum length of a token key's secret, in bytes: the output size of the hash.
 pub const MIN_KEY_BYTES: usize = 32;
 
 /// Counts up by 1 with every change of the table, from 1.
@@ -33,11 +34,11 @@ impl TableRevision {
 pub struct ClusterTable {
     pub cluster: ClusterUuid,
     pub revision: TableRevision,
-    /// Replicas a shard should have.
+    /// Target number of replicas per shard.
     pub replication: usize,
     /// Key of the claims that gateways sign for hosts; 32 bytes.
     pub secret: Secret,
-    /// What every node understands; commands of a higher level are not proposed.
+    /// Feature level that every node supports. Commands that need a higher level are not proposed.
     pub feature_level: FeatureLevel,
     /// The next replica id to hand out.
     pub next_replica: ReplicaId,
@@ -57,18 +58,18 @@ pub struct Node {
     /// Empty when zones are not used.
     pub zone: String,
     pub state: NodeState,
-    /// Number of the store that it holds its replicas in, from 1. A higher one is a new, empty store.
+    /// Number of the store that holds the node's replicas, from 1. A higher number means a new, empty store.
     pub store: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
-    /// Registered; may not hold anything yet.
+    /// The node is registered, and possibly holds no replicas yet.
     Joining,
     Up,
-    /// Chosen for nothing new.
+    /// The node is assigned no new replicas.
     Draining,
-    /// Will not come back.
+    /// The node has left the cluster permanently.
     Gone,
 }
 
@@ -76,7 +77,7 @@ pub enum NodeState {
 pub struct Replica {
     pub replica: ReplicaId,
     pub node: NodeUuid,
-    /// Number of that node's store for which the replica was handed out: it is in no other.
+    /// Number of the node's store to which the replica was assigned. The replica exists only in that store.
     pub store: u32,
 }
 
@@ -86,7 +87,7 @@ pub struct Shard {
     pub epoch: Epoch,
     pub state: ShardState,
     pub replicas: Vec<Replica>,
-    /// The replica that should lead when all are well.
+    /// The replica that should lead when all replicas are healthy.
     pub preferred_leader: ReplicaId,
 }
 
@@ -106,7 +107,7 @@ pub struct TokenKey {
     pub secret: Secret,
 }
 
-/// Bytes that are not printed.
+/// Secret bytes, hidden in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Arc<[u8]>);
 
@@ -162,7 +163,7 @@ impl FromStr for KeyId {
     }
 }
 
-/// What is wrong with a table, or with a command that would make one: which field, and which rule it breaks.
+/// Validation error of a table or command: the field and the rule that it breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field} {rule}")]
 pub struct TableError {
@@ -203,7 +204,7 @@ impl ClusterTable {
         self.meta_replicas.iter().find(|replica| replica.node == node).copied()
     }
 
-    /// The replicas of a group with their nodes' addresses, as its members are written down.
+    /// Returns the replicas of a group, each with its node.
     pub fn members(&self, group: GroupId) -> impl Iterator<Item = (Replica, &Node)> {
         let replicas = match group.shard() {
             None => self.meta_replicas.as_slice(),
@@ -216,7 +217,7 @@ impl ClusterTable {
         self.token_keys.get(kid)
     }
 
-    /// What holds for every table.
+    /// Checks the table's invariants.
     pub fn check(&self) -> Result<(), TableError> {
         let count = self.shards.len();
         if !count.is_power_of_two() || count > usize::from(MAX_SHARDS) {
@@ -292,7 +293,7 @@ impl Shard {
     }
 }
 
-/// `host:port`, both present.
+/// Checks that `address` has the form `host:port`.
 pub(crate) fn check_address(address: &str) -> Result<(), TableError> {
     let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains(['/', ' ']));
     match parts.and_then(|(_, port)| port.parse::<u16>().ok()) {

@@ -1,10 +1,10 @@
-//! Follows the table and the leader hints of a cluster from outside its metadata group: gateways, and hosts that hold
-//! no replica of it.
+//! Follows a cluster's table and leader hints from outside the metadata group. Used by gateways and by hosts without a
+//! metadata replica.
 //!
-//! The table comes from members of the metadata group, two at a time, because a single one may be cut off from the
-//! others without knowing it; only a newer revision replaces an older one. Others serve the table too, but only for
-//! seconds at a time: hosts that follow each other in a ring would never hear anything new. Leader hints come from every
-//! host, each speaking for itself.
+//! The table is streamed from two members of the metadata group at once, because one may be partitioned without knowing
+//! it. Only a newer revision replaces the current one. Non-members serve the table too, but are followed only for
+//! seconds at a time: hosts that follow each other in a cycle would never get an update. Leader hints come from every
+//! host, and each host reports only its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use crate::leaders::{LeaderHint, LeaderHints};
 use crate::table::{ClusterTable, NodeState};
 use crate::token::ClusterToken;
 
-/// Hosts the table is followed from at once.
+/// Number of hosts from which the table is streamed at once.
 const TABLE_STREAMS: usize = 2;
-/// How long a host outside the metadata group is listened to before a member is tried again.
+/// Maximum time to stream the table from a host outside the metadata group before trying a member again.
 const RELAY_LIFE: Duration = Duration::from_secs(10);
 
-/// A cluster as seen from outside. Stops when dropped.
+/// Client that follows a cluster's table and leader hints. Stops when dropped.
 pub struct TableClient {
     follower: Arc<Follower>,
     table: TableWatch,
@@ -44,7 +44,7 @@ impl TableClient {
         TableClient::start_with(seeds, MetaClient::new(token))
     }
 
-    /// Starts to follow the cluster by a client of the caller's.
+    /// Starts to follow the cluster, using the given `client`.
     pub fn start_with(seeds: Vec<String>, client: MetaClient) -> TableClient {
         let (table_sender, table) = watch::channel(None);
         let (leaders_sender, leaders) = watch::channel(Arc::default());
@@ -72,7 +72,7 @@ impl TableClient {
         }
     }
 
-    /// Takes a table that came another way.
+    /// Accepts a table obtained elsewhere, if it is newer than the current one.
     pub(crate) fn offer(&self, table: Arc<ClusterTable>) {
         self.follower.take_table(table, "this host");
     }
@@ -82,7 +82,7 @@ impl TableClient {
         self.table.clone()
     }
 
-    /// Who leads what, as far as the hosts have said.
+    /// Returns a watch on the shard leaders that the hosts have reported.
     pub fn leaders(&self) -> watch::Receiver<Arc<LeaderHints>> {
         self.leaders.clone()
     }
@@ -133,7 +133,7 @@ impl Follower {
         }
     }
 
-    /// Members of the metadata group first, then everybody else who was named to us.
+    /// Returns the hosts to stream the table from: members of the metadata group first, then the other seeds.
     fn table_sources(&self) -> Vec<Source> {
         let table = self.table.borrow().clone();
         let members: Vec<String> = match &table {
@@ -145,7 +145,7 @@ impl Follower {
         members.into_iter().map(Source::Member).chain(others).collect()
     }
 
-    /// Takes tables in until the stream ends.
+    /// Receives tables from `address` until the stream ends.
     async fn hear_tables(&self, address: &str) -> Heard {
         let known = self.table.borrow().as_ref().map(|table| table.revision).unwrap_or_default();
         let mut heard = Heard::Nothing;
@@ -179,7 +179,7 @@ impl Follower {
         });
     }
 
-    /// Keeps one stream of hints to every host that is known at the moment.
+    /// Keeps one leader hint stream open to each currently known host.
     async fn follow_all_leaders(self: Arc<Self>) {
         let mut table = self.table.subscribe();
         let mut followed: BTreeMap<String, DropGuard> = BTreeMap::new();
@@ -254,7 +254,7 @@ enum Source {
     Other(String),
 }
 
-/// Whether a stream brought anything before it ended; one that did is tried again soon.
+/// Records if a stream delivered any message before it ended. If so, the reconnect backoff is reset.
 enum Heard {
     Something,
     Nothing,
@@ -262,11 +262,11 @@ enum Heard {
 
 fn log_end(address: &str, ended: Result<(), MetaClientError>) {
     match ended {
-        // These do not heal by waiting: a person must look.
+        // Retrying does not fix these errors: an operator must act.
         Err(error @ (MetaClientError::Token { .. } | MetaClientError::Refused { .. })) => {
-            tracing::warn!(address, %error, "a host cannot be followed");
+            tracing::warn!(address, %error, "cannot stream updates from a host");
         }
-        Err(error) => tracing::debug!(address, %error, "a host is not reached"),
+        Err(error) => tracing::debug!(address, %error, "a host is unreachable"),
         Ok(()) => tracing::debug!(address, "a host ended its stream"),
     }
 }

@@ -1,7 +1,7 @@
-//! The cluster token: the one secret that the nodes of a cluster are given.
+//! The cluster token: the secret shared by the nodes of a cluster.
 //!
-//! It never travels and is never stored. What does are proofs made from it, each for one purpose, so that a proof seen
-//! in one place is worth nothing in another.
+//! The token is never sent or stored. Only HMAC proofs derived from it are, and each proof is bound to one purpose, so
+//! it cannot be replayed for another.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use std::str::FromStr;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-/// Shortest and longest token, in bytes: not guessable, yet fits a flag.
+/// Allowed token length in bytes: long enough not to be guessed, short enough for a command-line flag.
 const LENGTH: std::ops::RangeInclusive<usize> = 16..=1_024;
 
 #[derive(Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct TokenError {
     length: usize,
 }
 
-/// What a proof is for.
+/// The purpose to which a proof is bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Peer handshakes.
@@ -30,7 +30,7 @@ pub(crate) enum Purpose {
     Meta,
     /// Answers to probes; covers a nonce.
     Probe,
-    /// What a data folder keeps, to know the token again.
+    /// The proof stored in a data folder, to recognize the token at the next start.
     Folder,
 }
 
@@ -42,7 +42,7 @@ impl ClusterToken {
         Ok(ClusterToken(hex(&bytes).into_bytes()))
     }
 
-    /// The proof that peers show each other, for the transport's identity.
+    /// Returns the proof that peers exchange in the transport's handshake.
     pub fn peer_proof(&self) -> [u8; 32] {
         self.proof(Purpose::Peer, &[])
     }
@@ -51,7 +51,7 @@ impl ClusterToken {
         self.mac(purpose, parts).finalize().into_bytes().into()
     }
 
-    /// Compares without telling by its duration where the difference is.
+    /// Verifies a proof in constant time.
     pub(crate) fn is_proof(&self, proof: &[u8], purpose: Purpose, parts: &[&[u8]]) -> bool {
         self.mac(purpose, parts).verify_slice(proof).is_ok()
     }
@@ -91,7 +91,8 @@ impl fmt::Debug for ClusterToken {
     }
 }
 
-/// What hosts compare instead of the whole list of initial hosts. Order counts: it gives out the first replica ids.
+/// Hashes the list of initial hosts, for comparison between hosts. Order matters, since it determines the first replica
+/// ids.
 pub(crate) fn hosts_hash(hosts: &[String]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for host in hosts {

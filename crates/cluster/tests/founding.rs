@@ -1,4 +1,4 @@
-//! Whole clusters in one process, over loopback: born, restarted, joined, and refused.
+//! Tests whole clusters in one process over loopback: founding, restarting, joining and rejected hosts.
 
 #[path = "founding/host.rs"]
 mod host;
@@ -141,8 +141,8 @@ async fn a_host_without_a_metadata_replica_follows_relays_and_proposes() {
     stop_all(hosts).await;
 }
 
-/// A host starts with the folder of an earlier cluster that had the same addresses and token. While one of the other hosts
-/// does not answer, it cannot tell that its folder is wrong.
+/// A host starts with the folder of an earlier cluster that had the same addresses and token. While one of the other
+/// hosts is down, the host cannot detect that its folder is wrong.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_host_changes_nothing_in_another_cluster() {
     let seeds = founders(3);

@@ -1,13 +1,12 @@
-//! A node comes back with an empty store in place of one that it lost.
+//! Handles a node that registers with an empty store after losing its previous one.
 //!
-//! Its replicas had voted and acknowledged, so none of them may go on under its id: each gets a new one, in the same
-//! place of its row, and is rebuilt from its peers. Ids are never used again, so whatever still speaks to the old ones is
-//! answered by nobody.
+//! The lost replicas had voted and acknowledged entries, so their ids must not be reused. Each gets a new id, at the
+//! same position in its shard's row, and is rebuilt from its peers. Messages addressed to the old ids get no answer.
 //!
-//! A shard that is still being created keeps its row until it is active. Whoever gives its group the first members takes
-//! them from this row, and two of them with different members would make two groups; so the first members are the same
-//! for ever, and what was lost meanwhile is replaced when the group is known to have begun. Until then the shard has
-//! acknowledged nothing.
+//! A shard that is still being created keeps its row until it is active. Its Raft group is initialized with the members
+//! in this row, and two initializations with different members would create two groups. So the initial members never
+//! change, and lost replicas are replaced once the group is known to have started. Until then the shard has
+//! acknowledged no write.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use conclave_types::{Epoch, NodeUuid, ReplicaId};
 use super::{LostGroup, MetaRefusal};
 use crate::table::{ClusterTable, Node, Replica, Shard, ShardState};
 
-/// Replaces everything that `node` held in its store `lost`.
+/// Replaces all replicas that `node` held in store number `lost`.
 pub(super) fn take(table: &mut ClusterTable, node: NodeUuid, lost: u32, given: u32) -> Result<(), MetaRefusal> {
     if let Some(group) = only_replica(table, node) {
         return Err(MetaRefusal::OnlyReplica { node, lost, group });
@@ -29,7 +28,7 @@ pub(super) fn take(table: &mut ClusterTable, node: NodeUuid, lost: u32, given: u
     Ok(())
 }
 
-/// Replaces the shard's replicas whose stores are gone; a row that changes gets a new epoch.
+/// Replaces the shard's replicas whose stores were lost. Increments the shard's epoch if any was replaced.
 pub(super) fn renew_shard(shard: &mut Shard, nodes: &BTreeMap<NodeUuid, Node>, next_replica: &mut ReplicaId) {
     let renewed = renew(&mut shard.replicas, nodes, next_replica);
     if let Some(new) = renewed.get(&shard.preferred_leader) {
@@ -40,7 +39,7 @@ pub(super) fn renew_shard(shard: &mut Shard, nodes: &BTreeMap<NodeUuid, Node>, n
     }
 }
 
-/// The old ids with the new ones.
+/// Gives new ids to the replicas whose store was lost. Returns a map from old id to new id.
 fn renew(
     replicas: &mut [Replica],
     nodes: &BTreeMap<NodeUuid, Node>,
@@ -58,7 +57,7 @@ fn renew(
     renewed
 }
 
-/// A group that `node` alone holds a replica of.
+/// Returns a group whose only replica is on `node`, if there is one.
 fn only_replica(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
     if table.meta_replicas.len() == 1 && table.meta_replica_of(node).is_some() {
         return Some(LostGroup::Metadata);
@@ -82,7 +81,7 @@ mod tests {
         MetaCommand::RegisterNode { node: LOST, address: "host-2:7000".into(), zone: String::new(), store }
     }
 
-    /// The sample cluster with its shards in service.
+    /// Returns the sample cluster with all shards active.
     fn active() -> ClusterTable {
         (0..4).fold(founded(), |table, shard| {
             changed(Some(&table), &MetaCommand::ActivateShard { shard: ShardId(shard) })

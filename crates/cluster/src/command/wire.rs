@@ -1,4 +1,4 @@
-//! Commands as bytes: in the metadata group's log and in `Propose`.
+//! Encodes and decodes commands, for the metadata group's log and the `Propose` RPC.
 
 use bytes::Bytes;
 use conclave_proto::internal::v1::{self as wire, meta_command::Command};
@@ -14,7 +14,7 @@ impl MetaCommand {
         self.to_wire().encode_to_vec().into()
     }
 
-    /// Refuses what this version does not know: a command must not be half understood.
+    /// Decodes a command. Rejects anything unknown to this version, so that no command is partly applied.
     pub fn decode(bytes: &[u8]) -> Result<Self, TableError> {
         let command =
             wire::MetaCommand::decode(bytes).map_err(|error| TableError::new("command", error.to_string()))?;
@@ -113,7 +113,7 @@ fn shard(number: u32) -> Result<ShardId, TableError> {
     u16::try_from(number).map(ShardId).map_err(|_| TableError::new("shard", format!("{number} does not exist")))
 }
 
-/// A level that this version does not understand is as unknown as a command.
+/// Parses a feature level. An unsupported level is rejected, like an unknown command.
 fn level(level: u32) -> Result<FeatureLevel, TableError> {
     let known = FeatureLevel::LATEST;
     let level = Some(FeatureLevel(level)).filter(|level| (FeatureLevel::FIRST..=known).contains(level));

@@ -1,4 +1,4 @@
-//! The first placement. The planner decides; the table only stores what it decided.
+//! Computes the initial shard placement with the planner. The table only stores the result.
 
 use conclave_placement::{NodeState, PlanInput, PlanNode, plan};
 

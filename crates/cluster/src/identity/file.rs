@@ -1,4 +1,4 @@
-//! The identity file: one fact a line, for people to read, with a checksum so that half a file is not believed.
+//! Format of the identity file: one human-readable field per line, with a checksum to detect a partial file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,9 +20,9 @@ pub(super) struct FolderRecord {
     pub origin: Origin,
     /// Number of the store in use.
     pub store: u32,
-    /// The store of this number has existed.
+    /// True once the store with this number has been created.
     pub store_begun: bool,
-    /// Why the store of this number must not be used again; one line.
+    /// One-line reason why the store with this number must not be used again.
     pub condemned: Option<String>,
 }
 
@@ -54,7 +54,7 @@ impl FolderRecord {
         let text = std::str::from_utf8(bytes).map_err(|_| damaged("it is not text"))?;
         let facts = text.strip_prefix(HEAD).ok_or_else(|| damaged("it begins otherwise"))?;
         let facts: BTreeMap<&str, &str> = facts.lines().filter_map(|line| line.split_once(" = ")).collect();
-        // The format comes first: what follows may look otherwise in another one.
+        // Check the format version first: other versions may lay out the rest differently.
         let format = fact(&facts, "format").ok_or_else(|| damaged("its format is missing"))?;
         if format != DATA_FORMAT {
             return Err(FolderError::Format { path: file.into(), found: format });
@@ -82,7 +82,7 @@ impl FolderRecord {
             Some(number) => number.parse().ok().filter(|number| *number > FIRST_STORE).ok_or("store")?,
             None => FIRST_STORE,
         };
-        // Folders from before this fact was written: who knew a cluster had a store.
+        // Older folders lack this field. Such a folder had a store if it records a cluster.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
         Ok(FolderRecord {
             node: fact(facts, "node").ok_or("node")?,

@@ -1,16 +1,16 @@
-//! Which store of the folder is in use, and how a condemned one gets a successor.
+//! Tracks which store in the data folder is in use, and replaces a store that was condemned (marked unusable).
 //!
 //! ```text
 //!  store N, begun ──condemn──► store N, condemned ──succeed──► store M, not begun ──begin──► store M, begun
 //! ```
-//! Each arrow is one durable change of the identity file. A store is marked as begun once it exists and before anything
-//! is written into it; from then on its absence is a loss, not a first start. Crash before an arrow: the step is taken
-//! again. The number never falls, so replicas are told apart by the store that they were handed out for, and a verdict
-//! is never forgotten: whoever writes the file holds the whole record.
+//! Each arrow is one durable change of the identity file; after a crash before an arrow, the step is repeated. A store
+//! is marked as begun after it is created and before its first write. From then on a missing store means data loss, not
+//! a first start. Store numbers never decrease, so each replica can be tied to the store it was assigned to. A
+//! condemnation is never overwritten, because every writer of the file locks the whole record.
 //!
-//! M is the second in which the store is begun, or N+1 if that is more. Counted from N alone it could be a number that
-//! the cluster knows: an older copy of this file does not know of the stores since, and an empty store would be taken for
-//! one that holds what it acknowledged.
+//! M is the current Unix time in seconds, or N+1 if that is greater. N+1 alone could be a number that the cluster
+//! already knows, if the identity file was restored from an old copy. The cluster would then mistake an empty store for
+//! one that holds acknowledged writes.
 
 use std::fs;
 use std::io;
@@ -25,15 +25,15 @@ use super::{DataFolder, FolderError, Identity, Origin, io_error};
 pub const FIRST_STORE: u32 = 1;
 
 const STORE: &str = "store";
-/// Longest reason that is kept; it is for a person to read.
+/// Maximum length of the stored reason, which is only read by operators.
 const MAX_REASON_BYTES: usize = 512;
 
-/// Condemns the store that was in use when this was made; may be called on any thread.
+/// Handle for marking the current store as unusable. May be used from any thread.
 #[derive(Debug, Clone)]
 pub struct StoreVerdict(Arc<Identity>);
 
 impl StoreVerdict {
-    /// Writes down that the store must not be used again. On return that survives a power cut. The first reason stays.
+    /// Durably records that the store must not be used again. Only the first reason is kept.
     pub fn condemn(&self, reason: &str) -> Result<(), FolderError> {
         self.0.change(|record| {
             record.condemned.get_or_insert_with(|| one_line(reason));
@@ -44,13 +44,13 @@ impl StoreVerdict {
     }
 }
 
-/// A store took a condemned one's place.
+/// Describes the replacement of an unusable store by a new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
     pub reason: String,
-    /// What was condemned; kept aside until the next one is.
+    /// Path of the unusable store. It stays on disk until the next store is replaced.
     pub condemned: PathBuf,
-    /// Where the successor will be.
+    /// Path of the new store.
     pub store: PathBuf,
 }
 
@@ -60,27 +60,27 @@ impl DataFolder {
         self.identity.record.lock().store
     }
 
-    /// Where the store in use is.
+    /// Returns the path of the store in use.
     pub fn store_path(&self) -> PathBuf {
         store_path(self.path(), self.store())
     }
 
-    /// Whether the store in use has existed: then it must still be there.
+    /// True if the store in use was created earlier, and so must still exist.
     pub fn store_begun(&self) -> bool {
         self.identity.record.lock().store_begun
     }
 
-    /// Why the store must not be used again; none while it may be.
+    /// Returns the reason why the store was marked unusable, or `None` if it is usable.
     pub fn condemned(&self) -> Option<String> {
         self.identity.record.lock().condemned.clone()
     }
 
-    /// What condemns the present store.
+    /// Returns a handle for marking the current store as unusable.
     pub fn verdict(&self) -> StoreVerdict {
         StoreVerdict(self.identity.clone())
     }
 
-    /// Marks the store as one that existed. Call it when it does, before anything is written into it.
+    /// Records that the store exists. Call this after creating the store and before its first write.
     pub fn begin_store(&self) -> Result<(), FolderError> {
         self.identity.change(|record| {
             record.store_begun = true;
@@ -88,7 +88,7 @@ impl DataFolder {
         })
     }
 
-    /// Refuses to give up the store of a host that is its whole cluster: nobody could rebuild what it held.
+    /// Fails if this host is the only one in its cluster, because no peer could rebuild its store.
     pub fn check_peers(&self, reason: &str) -> Result<(), FolderError> {
         match &self.origin {
             Origin::Founder { hosts, .. } if hosts.len() == 1 => {
@@ -98,9 +98,9 @@ impl DataFolder {
         }
     }
 
-    /// Goes on to a higher number if the store in use is condemned; `seconds` is the wall clock, since 1970. The condemned
-    /// store is kept for a person to look at, those before it are removed: one copy of everything is what a disk must have
-    /// room for.
+    /// Switches to a higher store number if the current store is marked unusable. `seconds` is the Unix time.
+    ///
+    /// Keeps that store for inspection and removes older ones, so the disk needs space for only one extra copy.
     pub fn succeed(&self, seconds: u32) -> Result<Option<Successor>, FolderError> {
         let Some(reason) = self.condemned() else { return Ok(None) };
         self.check_peers(&reason)?;
@@ -120,7 +120,7 @@ impl DataFolder {
     }
 }
 
-/// All stores of a folder, in no order.
+/// Returns the paths of all stores in a folder, unordered.
 fn stores(folder: &Path) -> Result<Vec<PathBuf>, FolderError> {
     let failed = |source| io_error(folder, "looking for stores", source);
     let is_store = |path: &PathBuf| {
@@ -150,7 +150,7 @@ fn remove(store: &Path) -> Result<(), FolderError> {
     }
 }
 
-/// A fact is one line of the file.
+/// Shortens `reason` to a single line, since each field is one line of the identity file.
 fn one_line(reason: &str) -> String {
     let mut line: String = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     let end = (0..=MAX_REASON_BYTES.min(line.len())).rev().find(|end| line.is_char_boundary(*end));
@@ -185,7 +185,7 @@ mod tests {
             assert_eq!(folder.succeed(0).expect("no verdict"), None);
             let condemned = folder.store_path();
             folder.verdict().condemn("block 7\nis not what was written").expect("condemned");
-            // As after a restart between any two steps.
+            // Reopen the folder to simulate a restart between the steps.
             let again = open(root.path());
             let successor = again.succeed(0).expect("a successor").expect("condemned before");
             assert_eq!(successor.reason, "block 7 is not what was written");

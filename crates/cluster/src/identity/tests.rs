@@ -1,4 +1,4 @@
-//! A folder is one node of one cluster, for ever.
+//! Tests that a data folder stays bound to one node of one cluster.
 
 use super::*;
 

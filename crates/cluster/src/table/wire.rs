@@ -1,4 +1,4 @@
-//! The table as bytes: on disk and on the wire. Encoding the same table gives the same bytes on every node.
+//! Encodes and decodes the table, for disk and network. The same table encodes to the same bytes on every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -155,7 +155,7 @@ impl TokenKey {
     }
 }
 
-/// Bytes from before stores were numbered say nothing: then it is the first.
+/// Decodes a store number. Data written before stores were numbered has 0, which means the first store.
 pub(crate) fn store(number: u32) -> u32 {
     number.max(FIRST_STORE)
 }

@@ -39,7 +39,7 @@ impl Clock for NoClock {
     }
 }
 
-/// What survives a host's restart.
+/// The configuration and disk state of a test host, which survive its restarts.
 pub struct HostSeed {
     pub address: String,
     pub token: ClusterToken,
@@ -47,11 +47,12 @@ pub struct HostSeed {
     pub join: Vec<String>,
     folder: Arc<tempfile::TempDir>,
     engine: Arc<MemoryEngine>,
-    /// Bound from the start, since hosts know each other's addresses before any of them serves; the first start takes it.
+    /// Bound in advance, because hosts need each other's addresses before any of them starts. The first start consumes
+    /// it.
     listener: Mutex<Option<std::net::TcpListener>>,
 }
 
-/// Seeds of hosts that found a cluster together.
+/// Creates `count` hosts configured to found one cluster.
 pub fn founders(count: usize) -> Vec<HostSeed> {
     let mut seeds: Vec<HostSeed> = (0..count).map(|_| HostSeed::new(Origin::Joined)).collect();
     let hosts: Vec<String> = seeds.iter().map(|seed| seed.address.clone()).collect();
@@ -140,7 +141,7 @@ impl HostSeed {
 
 pub struct Host {
     pub cluster: Cluster,
-    /// What the host says that it leads.
+    /// Sets the leader hints that the host reports.
     pub led: watch::Sender<LeaderHints>,
     transport: Arc<GrpcTransport>,
     raft: Arc<RaftNode>,
@@ -165,7 +166,7 @@ impl Host {
         }
         self.transport.shutdown().await;
         self.served.await.unwrap().unwrap();
-        // The log queue closes once nobody holds a group.
+        // The log queue closes once all group handles are dropped.
         drop((self.raft, self.cluster));
         for step in self.steps {
             step.await.unwrap();
