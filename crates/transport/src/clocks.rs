@@ -1,6 +1,6 @@
-//! What the other nodes' wall clocks say.
+//! Records the wall clock times that other nodes report.
 //!
-//! Only data: which nodes count as voters and what follows from their median is the host's decision.
+//! This module only stores the readings. The host decides which nodes count and how to use their median.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,16 @@ use std::time::Duration;
 use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;
 
-/// Readings older than this say nothing any more and are dropped, so nodes that left do not pile up.
+/// Maximum age of a reading. Older ones are dropped, so that entries of removed nodes do not accumulate.
 const KEEP: Duration = Duration::from_secs(600);
 
-/// One node's clock, as last heard.
+/// The last wall clock time that one node reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// Their wall clock at the moment of hearing. Low by the one-way delay of the message. Kept as it was, not as an
-    /// offset from ours: a jump of our own wall clock must not move it.
+    /// The peer's wall clock time, which lags by the message's one-way delay. Stored as an absolute time, not as an
+    /// offset, so that a jump of our own wall clock does not affect it.
     pub wall: Timestamp,
-    /// When it was heard, on our monotonic clock.
+    /// Time of receipt, on our monotonic clock.
     pub heard: Duration,
 }
 
@@ -46,7 +46,7 @@ impl PeerClocks {
         readings.iter().filter(|(_, reading)| is_fresh(reading, now)).map(|(node, reading)| (*node, *reading)).collect()
     }
 
-    /// This node's wall clock, as it is told to others.
+    /// Returns this node's wall clock time, to send to peers.
     pub(crate) fn own(&self) -> Timestamp {
         self.clock.wall()
     }

@@ -1,4 +1,4 @@
-//! Frames and how they are packed into messages.
+//! Converts peer calls and responses to frames, and packs frames into gRPC messages.
 
 use conclave_proto::internal::v1::{
     MuxMessage, PeerClock, PeerFrame, PeerHello, PeerRefusal, PeerRefusalReason, peer_frame::Content,
@@ -7,7 +7,7 @@ use conclave_raft::{PeerCall, PeerError};
 use conclave_types::{GroupId, ReplicaId, Timestamp};
 use tokio::sync::mpsc;
 
-/// What a frame costs beside its body: tags and the scalar fields at their longest.
+/// Maximum encoded size of a frame without its body: tags and scalar fields.
 const FRAME_OVERHEAD_BYTES: usize = 64;
 
 pub(crate) fn call_to_frame(call: PeerCall, deadline_ms: u32) -> PeerFrame {
@@ -22,7 +22,7 @@ pub(crate) fn call_to_frame(call: PeerCall, deadline_ms: u32) -> PeerFrame {
     }
 }
 
-/// Reads a call; an answer where a call belongs, or a group out of range, is the sender's fault.
+/// Decodes a call. Rejects a frame without a body or with a group id out of range.
 pub(crate) fn call_from_frame(frame: PeerFrame) -> Result<PeerCall, PeerError> {
     let group = u16::try_from(frame.group).map_err(|_| PeerError::Refused(format!("no group {}", frame.group)))?;
     let Some(Content::Body(body)) = frame.content else {

@@ -1,4 +1,4 @@
-//! The calling side: the peer port over gRPC.
+//! The client side of the peer transport: sends Raft calls over gRPC.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -51,13 +51,13 @@ impl GrpcTransport {
         })
     }
 
-    /// What the other nodes' clocks say.
+    /// Returns the wall clock times that other nodes have reported.
     pub fn clocks(&self) -> Arc<PeerClocks> {
         self.context.clocks.clone()
     }
 
-    /// Tells where nodes are now. From here on a node named by a call is looked for there, whatever address the call
-    /// carries: a group's membership keeps the address a node had when it joined.
+    /// Sets the current address of each node. It overrides the address in a call, because a group's membership keeps
+    /// the address that a node had when it joined.
     pub fn set_addresses(&self, addresses: impl IntoIterator<Item = (NodeUuid, String)>) {
         *self.addresses.lock() = addresses.into_iter().collect();
     }
@@ -92,7 +92,7 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_unwanted().await;
                     let mut lanes = all.lock();
-                    // Calls are queued under this lock, so none can slip in between the look and the removal.
+                    // Calls are queued under this lock, so none can arrive between the check and the removal.
                     if link.is_finished() {
                         lanes.remove(&key);
                         return;
@@ -122,7 +122,7 @@ impl PeerTransport for GrpcTransport {
         }
         let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
         let (answer, waiting) = oneshot::channel();
-        // Queued here, not when the future is polled: calls leave in the order in which they were made.
+        // Queue the call now, not when the future is polled, so that calls are sent in the order they were made.
         let queued = self.enqueue(target, lane, Outgoing { frame: call_to_frame(call, deadline_ms), answer });
         Box::pin(async move {
             queued?;

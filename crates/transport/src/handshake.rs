@@ -1,7 +1,8 @@
-//! The first message of each side: are we of one cluster, do we speak one protocol, did the call reach the right node.
+//! The handshake of a peer stream: checks that both nodes share a cluster and a protocol version, and that the caller
+//! reached the intended node.
 //!
-//! The token proof is compared always, the cluster uuid once both sides know theirs: a cluster that is being born has
-//! no uuid yet. The callee checks the caller's hello, and the caller checks the callee's.
+//! The token proof is always compared. The cluster uuid is compared only once both sides know theirs, since a cluster
+//! that is being created has none yet. Each side checks the other's hello.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,14 +15,14 @@ use tonic::{Code, Status};
 /// Version of the peer protocol. Nodes of different versions refuse each other.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// Who this node is to its peers.
+/// The identity that this node presents to its peers.
 pub struct LocalIdentity {
     node: NodeUuid,
     cluster_proof: [u8; 32],
     cluster: OnceLock<ClusterUuid>,
 }
 
-/// The node was told of two clusters.
+/// Error: the node was given a cluster uuid that differs from its own.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this node belongs to cluster {ours}, not to cluster {theirs}")]
 pub struct OtherCluster {
@@ -30,7 +31,8 @@ pub struct OtherCluster {
 }
 
 impl LocalIdentity {
-    /// `cluster_proof` is derived from the cluster token for this purpose alone; the token itself never comes here.
+    /// Creates the identity. `cluster_proof` is derived from the cluster token for this purpose only; this crate never
+    /// sees the token.
     pub fn new(node: NodeUuid, cluster_proof: [u8; 32], cluster: Option<ClusterUuid>) -> Arc<Self> {
         let identity = LocalIdentity { node, cluster_proof, cluster: OnceLock::new() };
         if let Some(cluster) = cluster {
@@ -43,7 +45,7 @@ impl LocalIdentity {
         self.node
     }
 
-    /// Fixes the cluster, once its first metadata entry is known.
+    /// Records the cluster's uuid permanently, once the first metadata entry is known.
     pub fn learn_cluster(&self, cluster: ClusterUuid) -> Result<(), OtherCluster> {
         let ours = *self.cluster.get_or_init(|| cluster);
         if ours == cluster { Ok(()) } else { Err(OtherCluster { ours, theirs: cluster }) }
@@ -60,7 +62,8 @@ impl LocalIdentity {
         }
     }
 
-    /// What the callee checks: everything both sides must share, and that it is whom the caller looked for.
+    /// Checks the caller's hello, including that this is the node it meant to reach. Returns the caller's id and the
+    /// lane.
     pub(crate) fn accept(&self, hello: &PeerHello) -> Result<(NodeUuid, Lane), HandshakeError> {
         let caller = self.check_common(hello)?;
         match optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {
@@ -73,7 +76,7 @@ impl LocalIdentity {
         Ok((caller, lane))
     }
 
-    /// What the caller checks of the callee's answer. Returns who answered.
+    /// Checks the hello that the callee sent back. Returns the callee's node id.
     pub(crate) fn confirm(&self, hello: &PeerHello, expected: Option<NodeUuid>) -> Result<NodeUuid, HandshakeError> {
         let found = self.check_common(hello)?;
         match expected {
@@ -99,7 +102,7 @@ impl LocalIdentity {
     }
 }
 
-/// Why two nodes do not talk. None of these heals by waiting: configuration or data folders are mixed up.
+/// Reason for a failed handshake. Retrying does not help: the configuration or a data folder is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
     #[error("the hello's field {0} is missing or malformed")]
@@ -127,12 +130,12 @@ impl From<HandshakeError> for Status {
     }
 }
 
-/// Whether a status is a refused handshake rather than a line that failed.
+/// True if `status` means a rejected handshake, not a failed connection.
 pub(crate) fn is_handshake_refusal(status: &Status) -> bool {
     matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated | Code::FailedPrecondition)
 }
 
-/// Compares without telling by its duration where the difference is.
+/// Compares two secrets in constant time.
 fn is_same_secret(ours: &[u8; 32], theirs: &[u8]) -> bool {
     ours.len() == theirs.len() && ours.iter().zip(theirs).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }

@@ -1,14 +1,14 @@
 //! Peer transport: calls between the replicas of two nodes, over a few long-lived gRPC streams.
 //!
-//! Implements the peer port of `conclave-raft`. There is one stream for each ordered node pair and lane, each on a
-//! connection of its own; frames of all groups share it, so a message carries whatever was queued when the line became
-//! free and heartbeats of many groups travel together without a timer that waits for them.
+//! Implements the peer traits of `conclave-raft`. There is one stream, on its own connection, for each ordered node
+//! pair and lane (traffic class). All groups share it, and each message carries the frames that queued up while the
+//! previous one was being sent. Heartbeats of many groups are thus batched without a timer.
 //!
-//! This crate must not know openraft, what a call means, or the cluster table: the host feeds [`GrpcTransport`] with
-//! addresses and asks [`PeerClocks`] what the other nodes' clocks say.
+//! This crate must not know openraft, what a call means, or the cluster table: the host gives [`GrpcTransport`] the
+//! addresses and reads other nodes' clocks from [`PeerClocks`].
 //!
-//! Start with [`handshake`] (who may talk to whom), then [`grpc_transport`] (the calling side) and [`service`] (the
-//! answering side).
+//! Start with [`handshake`] (peer authentication), then [`grpc_transport`] (the client side) and [`service`] (the
+//! server side).
 
 pub mod clocks;
 mod frames;

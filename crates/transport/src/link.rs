@@ -1,11 +1,11 @@
-//! One lane to one node: the calling side of a stream, with its connection.
+//! The client side of one stream to one node, for one lane (traffic class), with its connection.
 //!
 //! ```text
 //!  unused ──call──► connecting ──► up ──lost──► down ──call, after a pause──► connecting
 //!                        └─────failed──────────►┘
 //! ```
-//! Calls wait during the first attempt only. While the lane is down they fail at once, so that nothing above waits for
-//! a node that is gone; a lane that nobody wants is not reconnected.
+//! Calls wait only during the first connection attempt. While the lane is down they fail at once, so callers never wait
+//! for a dead node. A lane reconnects only when there are calls for it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,13 +30,13 @@ use crate::options::{MAX_MESSAGE_BYTES, PeerTransportOptions};
 
 pub(crate) type Answer = Result<Bytes, PeerError>;
 
-/// A call on its way.
+/// A queued call, with the channel for its response.
 pub(crate) struct Outgoing {
     pub frame: PeerFrame,
     pub answer: oneshot::Sender<Answer>,
 }
 
-/// What callers hold of a lane.
+/// Handle through which callers queue calls on a lane.
 pub(crate) struct LinkHandle {
     queue: mpsc::Sender<Outgoing>,
     state: Arc<LinkState>,
@@ -44,14 +44,14 @@ pub(crate) struct LinkHandle {
 
 #[derive(Default)]
 struct LinkState {
-    /// Why the lane is down; none while it is unused, connecting for the first time, or up.
+    /// The error that took the lane down. `None` while it is unused, connecting for the first time, or up.
     down: Mutex<Option<PeerError>>,
-    /// Somebody called.
+    /// Notified on every call, to trigger a connection attempt.
     wanted: Notify,
 }
 
 impl LinkHandle {
-    /// Queues a call, or says at once why not.
+    /// Queues a call. Fails immediately if the lane is down or its queue is full.
     pub fn send(&self, outgoing: Outgoing) -> Result<(), PeerError> {
         self.state.wanted.notify_one();
         if let Some(reason) = self.state.down.lock().clone() {
@@ -64,7 +64,7 @@ impl LinkHandle {
     }
 }
 
-/// What all lanes of a transport share.
+/// State shared by all lanes of a transport.
 pub(crate) struct LinkContext {
     pub options: PeerTransportOptions,
     pub identity: Arc<LocalIdentity>,
@@ -88,13 +88,13 @@ impl Link {
         (LinkHandle { queue: sender, state: state.clone() }, Link { target, lane, context, queue, state })
     }
 
-    /// Serves the lane until the transport stops, or until nobody has wanted it for long.
+    /// Serves the lane until the transport stops, or until the lane has been down and unused for `forget_after`.
     pub async fn serve_until_unwanted(&mut self) {
         let cancelled = self.context.cancelled.clone();
         cancelled.run_until_cancelled(self.serve()).await;
     }
 
-    /// Nothing waits that was queued while the lane decided to end.
+    /// True if the lane's task can end: the transport has stopped, or no call was queued in the meantime.
     pub fn is_finished(&self) -> bool {
         self.context.cancelled.is_cancelled() || self.queue.is_empty()
     }
@@ -120,7 +120,7 @@ impl Link {
     }
 
     fn fail_queued(&mut self, reason: PeerError) {
-        // Down first: what is queued after this line was refused already.
+        // Mark the lane as down first, so that new calls are rejected while the queue is drained.
         *self.state.down.lock() = Some(reason.clone());
         while let Ok(outgoing) = self.queue.try_recv() {
             // The caller may have stopped waiting.
@@ -138,7 +138,7 @@ impl Link {
 
     async fn open(&self) -> Result<Line, PeerError> {
         let channel = self.dial().await?;
-        // One message of room: while it waits for the line, the next one fills up.
+        // Capacity 1: while one message waits to be sent, frames accumulate for the next.
         let (outbound, messages) = mpsc::channel(1);
         let hello = self.context.identity.hello(self.target.node, self.lane);
         let sent = outbound.send(hello_message(hello, self.context.clocks.own())).await;
@@ -177,7 +177,7 @@ impl Link {
         connected.map_err(|error| PeerError::Unreachable(format!("{address}: {}", with_source(&error))))
     }
 
-    /// Carries calls until the line is lost, and says why it was.
+    /// Sends calls and receives responses until the connection is lost. Returns the cause.
     async fn converse(&mut self, mut line: Line) -> PeerError {
         let context = self.context.clone();
         let pending = Pending::new(context.options.pending_calls);
@@ -185,7 +185,7 @@ impl Link {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
             status = receive_answers(&mut line.inbound, line.peer, &pending, &context.clocks) => self.lost(status),
         };
-        // Down before the waiting calls learn of it: a caller that tries again at once must not be queued.
+        // Mark the lane as down before failing the pending calls, so that an immediate retry is not queued.
         *self.state.down.lock() = Some(reason.clone());
         pending.fail(&reason);
         reason
@@ -197,7 +197,7 @@ impl Link {
     }
 }
 
-/// An open stream whose both ends know each other.
+/// An open stream that has completed the handshake.
 struct Line {
     peer: NodeUuid,
     outbound: mpsc::Sender<MuxMessage>,
@@ -212,7 +212,7 @@ impl Line {
     }
 }
 
-/// Sends what is queued, message by message; on the control lane also the clock.
+/// Sends the queued calls in batches. On the control lane, also sends this node's wall clock time periodically.
 async fn send_calls(
     queue: &mut mpsc::Receiver<Outgoing>,
     outbound: &mpsc::Sender<MuxMessage>,
@@ -224,7 +224,7 @@ async fn send_calls(
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next_id = 1;
     loop {
-        // Room first, then packing: the message takes all that came while the line was busy.
+        // Reserve capacity before packing, so that the message includes all calls queued while the stream was busy.
         let Ok(room) = outbound.reserve().await else {
             return PeerError::Unreachable("the stream has ended".into());
         };
@@ -279,7 +279,8 @@ impl Pending {
         Pending { limit, calls: Mutex::default() }
     }
 
-    /// Numbers a call and keeps its place. None if the caller has gone, or if too many wait.
+    /// Assigns a request id and registers the call. Returns `None` if the caller stopped waiting or too many calls are
+    /// pending.
     fn admit(&self, outgoing: Outgoing, next_id: &mut u64) -> Option<PeerFrame> {
         let Outgoing { mut frame, answer } = outgoing;
         if answer.is_closed() {
@@ -298,7 +299,7 @@ impl Pending {
     }
 
     fn answer(&self, frame: PeerFrame) {
-        // An answer to nobody: its caller's deadline has passed.
+        // The call is missing here if its deadline has passed.
         let waiting = self.calls.lock().remove(&frame.request_id);
         if let Some(answer) = waiting {
             let _ = answer.send(answer_from_frame(frame));
@@ -325,7 +326,7 @@ pub(crate) async fn wait(answer: oneshot::Receiver<Answer>, deadline: Duration) 
     }
 }
 
-/// tonic's own message says "transport error" only; the cause is what helps.
+/// Formats an error with its causes, since tonic's own message says only "transport error".
 fn with_source(error: &dyn std::error::Error) -> String {
     match error.source() {
         Some(source) => format!("{error}: {}", with_source(source)),

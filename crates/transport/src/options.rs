@@ -1,43 +1,45 @@
-//! Limits and times of the transport. One process's own: nodes of a cluster may differ.
+//! Limits and timeouts of the peer transport. They may differ between the nodes of a cluster.
 
 use std::time::Duration;
 
 use conclave_network::Network;
 
-/// Most bytes of one call's body. A larger one is refused before it is sent: the largest unary request as a log entry, with
-/// what the log and the call say around it.
+/// Maximum size of a call's body; a larger call is rejected before it is sent. Fits the largest unary request as a log
+/// entry, plus the overhead of the entry and the call.
 pub const MAX_BODY_BYTES: usize = (4 << 20) + (512 << 10);
 
-/// Most bytes of one message: the largest body beside a full pack of small frames. Hosts of earlier versions take as much.
+/// Maximum size of one gRPC message: the largest body plus a full batch of small frames. Earlier versions accept the
+/// same size.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 5 << 20;
 
 #[derive(Debug, Clone)]
 pub struct PeerTransportOptions {
-    /// Longest time until a connection stands and both sides know each other. Default 2 s.
+    /// Timeout for connecting and completing the handshake. Default 2 s.
     pub connect_timeout: Duration,
-    /// HTTP/2 ping on every connection, also an idle one: without it a node that vanished is not noticed. Default 5 s.
+    /// Interval of HTTP/2 pings, sent on idle connections too, to detect dead nodes. Default 5 s.
     pub keepalive_interval: Duration,
-    /// A ping unanswered for so long ends the connection. Default 3 s.
+    /// Time after which an unanswered ping closes the connection. Default 3 s.
     pub keepalive_timeout: Duration,
-    /// Shortest and longest pause before another attempt to connect; doubles in between. Default 20 ms and 1 s.
+    /// Minimum and maximum reconnect delay; the delay doubles after each attempt. Default 20 ms and 1 s.
     pub backoff: (Duration, Duration),
-    /// Frames that wait for one lane to one node; one more is refused as busy. 64 to 1,024, default 1,024.
+    /// Maximum number of frames queued on one lane to one node. More are rejected as busy. 64 to 1,024, default 1,024.
     pub queue_frames: usize,
-    /// Calls on one lane to one node that wait for their answer. Default 8,192: some for each of 4,096 groups.
+    /// Maximum number of unanswered calls on one lane to one node. Default 8,192: two for each of 4,096 groups.
     pub pending_calls: usize,
-    /// Bytes at which a message is full. Default 256 KiB: large enough to amortise, small enough to share a line.
+    /// Size at which no more frames are added to a message. Default 256 KiB: amortises the overhead without blocking
+    /// the stream for long.
     pub message_bytes: usize,
-    /// Received frames of one group that wait for their turn. Default 64.
+    /// Maximum number of received frames queued for one group. Default 64.
     pub group_frames: usize,
-    /// Received frames of one stream that wait or run. Default 4,096.
+    /// Maximum number of received frames of one stream that are queued or being handled. Default 4,096.
     pub stream_frames: usize,
-    /// Bytes of those frames' bodies. Default 64 MiB.
+    /// Maximum total body size of one stream's queued and running frames. Default 64 MiB.
     pub stream_bytes: usize,
-    /// How often a node tells its wall clock. Default 1 s.
+    /// Interval at which a node sends its wall clock time to peers. Default 1 s.
     pub clock_interval: Duration,
-    /// A lane that is down and wanted by nobody for so long is forgotten. Default 10 min.
+    /// Time after which a lane that is down and has no calls is removed. Default 10 min.
     pub forget_after: Duration,
-    /// What peers are dialled with. Default the system's.
+    /// Network used to connect to peers. Default: the system's TCP.
     pub network: Network,
 }
 

@@ -1,4 +1,4 @@
-//! The answering side: takes the streams that peers open and feeds their calls to the handler.
+//! The server side of the peer transport: accepts peers' streams and passes their calls to the handler.
 
 mod dispatch;
 
@@ -23,7 +23,8 @@ use crate::link::LinkContext;
 use crate::options::MAX_MESSAGE_BYTES;
 use dispatch::Dispatcher;
 
-/// Answers that wait for a stream; a full queue stops reading the stream, so a peer that does not read is not served.
+/// Capacity of a stream's response queue. When it is full the stream is no longer read, which applies backpressure to
+/// the peer.
 const ANSWER_QUEUE: usize = 1_024;
 
 /// The service for the host's internal listener. Its tasks belong to `transport` and end with it.
@@ -50,7 +51,7 @@ impl PeerService for PeerMux {
         }
         let mut inbound = request.into_inner();
         let (peer, lane) = self.greet(&mut inbound).await?;
-        // One message of room: while it waits for the line, the next one fills up.
+        // Capacity 1: while one message waits to be sent, frames accumulate for the next.
         let (outbound, messages) = mpsc::channel(1);
         let hello = hello_message(self.context.identity.hello(None, lane), self.context.clocks.own());
         outbound.try_send(Ok(hello)).map_err(|_| Status::internal("a new stream has no room"))?;
@@ -92,7 +93,7 @@ impl PeerStream {
     async fn serve(self, inbound: Streaming<MuxMessage>, dispatcher: Dispatcher, answers: mpsc::Receiver<PeerFrame>) {
         tokio::select! {
             () = self.context.cancelled.cancelled() => {
-                // The peer learns why at once, unless it does not read.
+                // Best effort: the error is dropped if the peer is not reading.
                 let _ = self.outbound.try_send(Err(Status::unavailable("the node is stopping")));
             }
             () = self.receive(inbound, dispatcher) => {}

@@ -1,4 +1,4 @@
-//! Two nodes over loopback.
+//! Tests the peer transport between two nodes over loopback.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl Clock for Skewed {
     }
 }
 
-/// Echoes bodies; group 3 takes longer for earlier calls, group 9 waits for the gate, group 8 is not hosted.
+/// Echoes request bodies. Group 3 delays earlier calls more, group 9 blocks on `gate`, and group 8 is refused.
 struct Echo {
     gate: Semaphore,
     seen: Mutex<Vec<(GroupId, Bytes)>>,
@@ -163,7 +163,7 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_with_the_limit() {
 async fn a_slow_group_is_busy_and_stops_no_other() {
     let (ann, bob) = pair().await;
     let limit = PeerTransportOptions::default().group_frames;
-    // One runs, `limit` wait, one is too many.
+    // One call runs, `limit` calls are queued, and the last one exceeds the limit.
     let calls: Vec<_> = (0..limit + 2)
         .map(|_| tokio::spawn(ann.transport.call(bob.at(None), Lane::Data, call(9, "slow"), DEADLINE)))
         .collect();

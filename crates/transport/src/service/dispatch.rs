@@ -1,7 +1,7 @@
-//! Hands received calls to the handler, within bounds.
+//! Passes received calls to the handler, with limits on queued frames and bytes.
 //!
-//! Control calls run side by side. Appends and snapshot parts of one group run one after the other in the order they
-//! came, so a group that is slow fills its own queue and no other.
+//! Control calls run concurrently. A group's appends and snapshot parts run sequentially in arrival order, so a slow
+//! group fills only its own queue.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 use crate::frames::{answer_frame, call_from_frame};
 use crate::link::LinkContext;
 
-/// The calls of one stream.
+/// Dispatches the calls of one stream.
 pub(super) struct Dispatcher {
     worker: Worker,
     lane: Lane,
@@ -29,10 +29,10 @@ pub(super) struct Dispatcher {
     context: Arc<LinkContext>,
 }
 
-/// Waiting calls of the groups that have a task running for them; a group without waiting calls has no entry.
+/// Queued calls by group. A group has an entry exactly while a task is running for it.
 type Groups = Arc<Mutex<HashMap<GroupId, VecDeque<Incoming>>>>;
 
-/// A received call with its share of the stream's bounds.
+/// A received call, holding its permits for the stream's frame and byte limits.
 struct Incoming {
     request_id: u64,
     call: PeerCall,
@@ -119,7 +119,8 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Calls outlive their stream, since a handler should not be cut in the middle, but not the transport.
+    /// Spawns a task that ends with the transport but not with the stream, so that a lost stream does not cancel a
+    /// running handler.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let cancelled = self.context.cancelled.clone();
         self.tasks.spawn(async move {
@@ -128,7 +129,7 @@ impl Dispatcher {
     }
 }
 
-/// The next waiting call of a group; without one its entry goes, and with it the claim that a task is running.
+/// Returns a group's next queued call. If there is none, removes the group's entry to mark that its task has ended.
 fn next_of(groups: &Groups, group: GroupId) -> Option<Incoming> {
     let mut groups = groups.lock();
     let next = groups.get_mut(&group).and_then(VecDeque::pop_front);
@@ -146,7 +147,7 @@ struct Worker {
 }
 
 impl Worker {
-    /// A call whose caller no longer waits is dropped without a word.
+    /// Runs a call and sends the response. A call whose deadline has passed is dropped without a response.
     async fn run(&self, incoming: Incoming) {
         if incoming.deadline <= Instant::now() {
             return;
@@ -157,7 +158,7 @@ impl Worker {
     }
 
     async fn answer(&self, request_id: u64, answer: Result<bytes::Bytes, PeerError>) {
-        // Nobody to answer when the stream has ended meanwhile.
+        // Sending fails only if the stream has ended in the meantime.
         let _ = self.answers.send(answer_frame(request_id, answer)).await;
     }
 }
