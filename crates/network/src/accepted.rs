@@ -1,4 +1,4 @@
-//! The answering side.
+//! Accepts incoming connections.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -11,9 +11,9 @@ use tonic::transport::server::{Connected, TcpIncoming};
 
 use crate::Connection;
 
-/// Connections that come in, for as long as the process listens.
+/// Stream of incoming connections.
 pub enum Incoming {
-    /// On listeners of the system, without Nagle's algorithm.
+    /// Connections from TCP listeners, with Nagle's algorithm disabled.
     System(SelectAll<TcpIncoming>),
     Other(BoxStream<'static, io::Result<Box<dyn Connection>>>),
 }
@@ -49,7 +49,7 @@ pub enum Accepted {
 }
 
 impl Connected for Accepted {
-    /// Nothing decides by where a connection comes from.
+    /// Empty, because no code uses the remote address.
     type ConnectInfo = ();
 
     fn connect_info(&self) {}
@@ -83,7 +83,7 @@ impl AsyncWrite for Accepted {
         }
     }
 
-    /// Frames leave in one system call, unjoined.
+    /// Vectored writes send several frames in one system call without copying them together.
     fn is_write_vectored(&self) -> bool {
         match self {
             Accepted::System(stream) => stream.is_write_vectored(),

@@ -1,4 +1,4 @@
-//! The calling side.
+//! Opens outgoing connections.
 
 use std::fmt;
 use std::io;
@@ -15,19 +15,19 @@ use crate::Connection;
 /// A connection that is being made.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Connection>>> + Send>>;
 
-/// A network that is not the system's.
+/// A replacement for the system's TCP network, such as a simulated one.
 pub trait Dial: Send + Sync + 'static {
     /// Connects to `host:port`.
     fn dial(&self, address: &str) -> Dialing;
 }
 
-/// What a process dials with.
+/// The network through which a process opens connections.
 #[derive(Clone, Default)]
 pub enum Network {
-    /// Names, addresses and TCP as the system has them.
+    /// The operating system's name resolution and TCP.
     #[default]
     System,
-    /// Whatever this is; of the endpoint's settings those that concern TCP do nothing.
+    /// A custom network. The endpoint's TCP settings have no effect on it.
     Other(Arc<dyn Dial>),
 }
 
@@ -41,7 +41,7 @@ impl fmt::Debug for Network {
 }
 
 impl Network {
-    /// Connects now. The endpoint's limit on connecting applies to every network.
+    /// Connects immediately. The endpoint's connect timeout applies to every kind of network.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
         match self {
             Network::System => endpoint.connect().await,
@@ -49,7 +49,7 @@ impl Network {
         }
     }
 
-    /// Connects at the first call, and again after each loss.
+    /// Returns a channel that connects on first use and reconnects after a lost connection.
     pub fn connect_lazy(&self, endpoint: &Endpoint) -> Channel {
         match self {
             Network::System => endpoint.connect_lazy(),

@@ -1,7 +1,7 @@
-//! How processes of a cluster reach each other: what they dial with and what they accept on.
+//! Abstracts how the processes of a cluster open and accept connections.
 //!
-//! The product has one network, TCP, and takes it as tonic and hyper make it. A simulation brings its own, so that it can
-//! lose, delay and cut what is on its way. This crate must not know what is said over a connection.
+//! Production uses TCP as tonic and hyper provide it. A simulation supplies its own network, so that it can drop, delay
+//! and cut traffic. This crate must not know the protocols that run over a connection.
 
 mod accepted;
 mod dial;
@@ -11,11 +11,11 @@ pub use dial::{Dial, Dialing, Network};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Most bytes of one frame of HTTP/2, on every connection. With the usual 16 KiB what some hundred sends make goes out in
-/// two writes, and wakes whoever reads it twice.
+/// Maximum HTTP/2 frame size on every connection. With the default of 16 KiB, a batch of a few hundred sends takes two
+/// writes and wakes the reader twice.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
-/// One end of a byte stream that somebody else made.
+/// One end of a byte stream supplied by a custom network.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for T {}

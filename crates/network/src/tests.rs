@@ -1,4 +1,4 @@
-//! The same calls over both networks.
+//! Tests the same gRPC calls over TCP and over a custom network.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::{Connection, Dial, Dialing, Incoming, Network};
 /// Connections that wait to be accepted.
 const CONNECTIONS: usize = 16;
 
-/// Byte streams within this process; whoever dials another address is refused.
+/// An in-process network with one listening address. Connections to any other address are refused.
 struct Pipes {
     address: &'static str,
     accepting: mpsc::Sender<io::Result<Box<dyn Connection>>>,
