@@ -1,9 +1,9 @@
-//! Where rooms live: slot of a room, shard of a slot, nodes of a shard.
+//! Placement of rooms: maps a room to a hash slot, a slot to a shard, and a shard to nodes.
 //!
-//! Pure functions: the same input gives the same answer on every machine and in every version. This crate must not know
-//! the cluster table, time, or how a replica is moved; it proposes, the metadata group commits.
+//! All functions are pure: the same input gives the same answer on every machine and in every version. This crate must
+//! not know the cluster table, time, or how a replica is moved. It computes a plan, and the metadata group commits it.
 //!
-//! Start with [`slots`] (what routing needs), then [`mod@plan`]; [`ring`] proposes the order that a plan starts from.
+//! Start with [`slots`] (used for routing), then [`mod@plan`]; [`ring`] gives the node order that a plan starts from.
 
 pub mod plan;
 pub mod ring;

@@ -1,8 +1,13 @@
-//! The planner: which nodes should hold each shard, and which of them should lead it.
+//! The planner: chooses the nodes that hold each shard, and each shard's leader.
 //!
-//! In the order of importance: every shard has its replicas on different nodes; no node holds more than 1.15 times its
-//! fair share; replicas stand in different zones where zones exist; replicas stay where they are; where a choice is left,
-//! the ring's order decides. Integers only, and nothing but the input: two planners agree.
+//! Goals, in order of importance:
+//! 1. A shard's replicas are on different nodes.
+//! 2. No node holds more than 1.15 times its fair share.
+//! 3. A shard's replicas are in different zones, if zones are used.
+//! 4. Replicas stay where they are.
+//! 5. The hash ring's order breaks ties.
+//!
+//! The planner uses only integers and its input, so every node computes the same plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +21,8 @@ mod share;
 
 use assignment::Assignment;
 
-/// Times that a plan is taken for the present state, to plan from there. Once shows that nothing changes; where the bounds
-/// leave no place in another zone, a second plan may still find one.
+/// Maximum number of times that the planner is rerun on its own result. Usually one rerun confirms that nothing
+/// changes, but if load bounds blocked a move to another zone, a rerun may find one.
 const MAX_IMPROVEMENTS: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,11 +49,11 @@ pub struct PlanNode {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
-    /// Takes replicas and leads.
+    /// Can receive replicas and lead shards.
     Up,
-    /// About to restart: keeps what it holds, takes nothing new, does not lead.
+    /// About to restart: keeps its replicas, receives no new ones and does not lead.
     Draining,
-    /// Has to lose everything it holds.
+    /// Being removed: all its replicas must move to other nodes.
     Leaving,
 }
 
@@ -65,7 +70,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The state that it leads to.
+    /// Returns the placement that results from executing this plan.
     fn carried_out(&self) -> Vec<CurrentShard> {
         let shard = |shard: &PlannedShard| CurrentShard {
             replicas: shard.replicas.iter().copied().collect(),
@@ -77,7 +82,7 @@ impl Plan {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedShard {
-    /// Different nodes, the most preferred first; at least one.
+    /// Distinct nodes, the most preferred first. Never empty.
     pub replicas: Vec<NodeUuid>,
     /// One of `replicas`.
     pub preferred_leader: NodeUuid,
@@ -95,7 +100,7 @@ pub enum PlanError {
     Weight(NodeUuid),
 }
 
-/// Plans all shards. A plan that is carried out is what comes of planning again: nothing moves without a reason.
+/// Plans the placement of all shards. The result is stable: planning again from it moves nothing.
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     let mut plan = plan_from(input)?;
     for _ in 0..MAX_IMPROVEMENTS {
@@ -130,20 +135,20 @@ fn plan_from(input: &PlanInput) -> Result<Plan, PlanError> {
     Ok(Plan { shards })
 }
 
-/// Nodes are positions in `nodes`, which is sorted: the caller's order leaves no trace.
+/// Planner state. A node is identified by its index in `nodes`, which is sorted so that the input order has no effect.
 struct Planner<'a> {
     nodes: Vec<&'a PlanNode>,
     replication: usize,
     /// For each shard, all nodes that are up, the most preferred first.
     order: Vec<Vec<usize>>,
-    /// For each shard, where it stands now: nodes that are up in that order, then those draining.
+    /// For each shard, the nodes that hold it now: nodes that are up in preference order, then draining nodes.
     current: Vec<Vec<usize>>,
     current_leader: Vec<Option<usize>>,
-    /// Replicas of one shard that one zone may hold.
+    /// Maximum number of replicas of one shard in one zone.
     zone_limit: usize,
 }
 
-/// What a further replica of a shard must respect.
+/// The zone constraint for placing an additional replica.
 #[derive(Clone, Copy)]
 enum Zones {
     Spread,
@@ -193,7 +198,7 @@ impl<'a> Planner<'a> {
         self.fill_regardless_of_load(&mut assignment);
         let mut replicas = assignment.into_shards();
         for (nodes, order) in replicas.iter_mut().zip(&self.order) {
-            // What is not in the order drains, and comes last.
+            // Draining nodes are not in `order` and sort last.
             nodes.sort_by_key(|node| {
                 (order.iter().position(|candidate| candidate == node).unwrap_or(usize::MAX), *node)
             });
@@ -201,7 +206,7 @@ impl<'a> Planner<'a> {
         replicas
     }
 
-    /// Most replicas that each node may hold. What drains keeps what it has and needs no bound.
+    /// Returns the maximum number of replicas for each node. Draining nodes keep their replicas and need no bound.
     fn replica_bounds(&self) -> Vec<usize> {
         let draining = |nodes: &Vec<usize>| nodes.iter().filter(|node| !self.is_up(**node)).count();
         let held_by_draining: usize = self.current.iter().map(draining).sum();
@@ -210,14 +215,14 @@ impl<'a> Planner<'a> {
         share::bounds(&self.weights(), wanted, self.order.len())
     }
 
-    /// Zero for nodes that take nothing.
+    /// Returns each node's weight, or zero for a node that is not up.
     fn weights(&self) -> Vec<usize> {
         let weight = |node: usize| if self.is_up(node) { self.nodes[node].weight.into() } else { 0 };
         (0..self.nodes.len()).map(weight).collect()
     }
 
-    /// Keeps replicas where they are, the most preferred of all shards first, so that what a full node gives up is what
-    /// prefers it least.
+    /// Keeps replicas on their current nodes, in order of preference across all shards. A full node therefore gives up
+    /// the shards that prefer it least.
     fn keep_current(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
@@ -237,7 +242,7 @@ impl<'a> Planner<'a> {
     fn fill(&self, assignment: &mut Assignment, zones: Zones) {
         let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
             let current = self.current[shard].iter().filter(|node| self.is_up(**node));
-            // Where zones give way the present nodes come first: a plan repeated must not move anything.
+            // Try the current nodes first, so that replanning moves nothing when the zone constraint is relaxed.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_allows(nodes, given_up, *node),
@@ -250,7 +255,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Last resort, for bounds that nodes which drain have made impossible: a replica too many is better than one too few.
+    /// Last resort when draining nodes make the load bounds impossible to meet: overloads a node rather than leave a
+    /// shard under-replicated.
     fn fill_regardless_of_load(&self, assignment: &mut Assignment) {
         for (shard, order) in self.order.iter().enumerate() {
             while assignment.nodes(shard).len() < self.replication {
@@ -267,7 +273,8 @@ impl<'a> Planner<'a> {
         there < self.zone_limit
     }
 
-    /// Who should lead each shard: one of its replicas that is up, balanced by weight. None where there is no replica.
+    /// Chooses each shard's leader among its replicas that are up, balanced by node weight. `None` for a shard without
+    /// replicas.
     fn leaders(&self, replicas: &[Vec<usize>]) -> Vec<Option<usize>> {
         let shards = replicas.len();
         let mut assignment = Assignment::new(shards, share::bounds(&self.weights(), shards, shards));
@@ -284,7 +291,7 @@ impl<'a> Planner<'a> {
         };
         for (shard, nodes) in replicas.iter().enumerate() {
             if assignment.nodes(shard).is_empty() && !assignment.place(shard, &options) {
-                // Every bound is reached, or all of them drain.
+                // All of the shard's nodes are at their bound or draining.
                 let able = nodes.iter().copied().min_by_key(|node| (!self.is_up(*node), assignment.load(*node)));
                 able.into_iter().for_each(|node| assignment.add(shard, node));
             }

@@ -1,8 +1,11 @@
-//! The order in which a shard prefers nodes: consistent hashing, so that a node that comes or goes changes little.
+//! Orders the nodes by preference for each shard, using consistent hashing so that adding or removing a node changes
+//! little.
 //!
-//! hashring keeps the points; what it lacks is made here. It has no virtual nodes and no weights (a node stands at 64
-//! points for each unit of weight), it hashes through `Hash` (our keys write explicit bytes into a fixed hash), and asked
-//! for as many replicas as it has points it returns one twice (we ask for one less, which returns all of them).
+//! This module works around three limits of the `hashring` crate:
+//! - It has no virtual nodes or weights, so each node gets 64 points per unit of weight.
+//! - It hashes through `Hash`, so our keys write explicit bytes into a fixed hash function.
+//! - Asked for as many replicas as it has points, it returns one point twice. We ask for one less, which returns all
+//!   points.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -28,12 +31,12 @@ impl Ring {
             points.extend((0..POINTS_PER_WEIGHT * u32::from(weight)).map(|index| Point { node, index }));
         }
         let mut ring = HashRing::with_hasher(FixedHash);
-        // Ascending, so that two points of one hash stand in the same order everywhere.
+        // Add in sorted order, so that points with equal hashes are ordered the same on every machine.
         ring.batch_add(points.into_iter().collect());
         Ring { points: ring, nodes: names.len() }
     }
 
-    /// Every node of a weight above zero once, the most preferred first.
+    /// Returns all nodes with a nonzero weight, the shard's most preferred node first.
     pub fn candidates(&self, shard: ShardId) -> Vec<NodeUuid> {
         let others = self.points.len().saturating_sub(1);
         let points = self.points.get_with_replicas(&ShardKey(shard), others).unwrap_or_default();
@@ -111,7 +114,7 @@ mod tests {
         assert!((0..256).all(|shard| up.candidates(ShardId(shard)) == down.candidates(ShardId(shard))));
     }
 
-    /// A version that prefers otherwise would move replicas at its first plan.
+    /// A new version with a different order would move replicas in its first plan.
     #[test]
     fn the_order_never_changes() {
         let order = |shard| ring(1..=5).candidates(ShardId(shard)).iter().map(|node| node.0[0]).collect::<Vec<_>>();

@@ -1,4 +1,4 @@
-//! From a room's name to its shard. Fixed for ever: keys on disk carry the slot.
+//! Maps a room's name to its hash slot and shard. The mapping must never change, because stored keys contain the slot.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use conclave_types::limits::{MAX_SHARDS, SLOTS};
 use conclave_types::{ProjectId, RoomName, ShardId, Slot};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// 64 bits of hash less the 14 that number 16,384 slots.
+/// Right shift that keeps the top 14 bits of the 64-bit hash, giving 16,384 slots.
 const SLOT_SHIFT: u32 = u64::BITS - SLOTS.trailing_zeros();
 
 /// The slot of a room: the top 14 bits of XXH3-64 over `length of project (u16, little endian) ‖ project ‖ room`.
@@ -49,7 +49,7 @@ mod tests {
         slot(&project.parse().expect("a project"), &room.parse().expect("a room")).0
     }
 
-    /// Any other answer would lose every room that exists.
+    /// Changing these slots would make all existing rooms unreachable.
     #[test]
     fn slots_never_change() {
         for (project, room, expected) in [

@@ -1,8 +1,8 @@
-//! Shards to nodes, with a bound for each node.
+//! Assigns shards to nodes, with a load bound for each node.
 //!
-//! Taking the first node with room gets stuck: the nodes left with room may all hold the shard already. [`Assignment::place`]
-//! then looks for the shortest chain of exchanges that ends at a node with room (an augmenting path of a bipartite
-//! matching), so a place is found whenever bounds allow one at all.
+//! Greedy assignment can get stuck, because all nodes with spare capacity may already hold the shard.
+//! [`Assignment::place`] then searches for the shortest chain of exchanges that ends at a node with spare capacity (an
+//! augmenting path of a bipartite matching). So it finds a node whenever the bounds allow one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,10 +12,11 @@ pub(super) struct Assignment {
     bound: Vec<usize>,
 }
 
-/// Nodes that a shard could take, the best first: `(nodes it has, shard, node it would give up)`.
+/// Returns the candidate nodes for a shard, best first. Arguments: its current nodes, the shard, the node it would give
+/// up.
 pub(super) type Options<'a> = dyn Fn(&[usize], usize, Option<usize>) -> Vec<usize> + 'a;
 
-/// How a node was reached: this shard would take it, and give up the other.
+/// One edge of the augmenting path: `shard` would move to the reached node from `given_up`.
 struct Step {
     shard: usize,
     given_up: Option<usize>,
@@ -47,11 +48,11 @@ impl Assignment {
         self.shards
     }
 
-    /// Gives the shard one more node, by exchanges of other shards if need be. False when there is no way.
+    /// Adds one node to the shard, moving other shards if necessary. Returns false if that is impossible.
     pub(super) fn place(&mut self, shard: usize, options: &Options<'_>) -> bool {
         let mut reached: BTreeMap<usize, Step> = BTreeMap::new();
         let mut open = VecDeque::new();
-        // A shard exchanges once in a chain: two exchanges could each be allowed and not both.
+        // A shard moves at most once per chain: two moves might each be valid alone but not together.
         let mut exchanged = BTreeSet::from([shard]);
         let reach = |reached: &mut BTreeMap<usize, Step>, open: &mut VecDeque<usize>, shard: usize, given_up| {
             for node in options(&self.shards[shard], shard, given_up) {
@@ -76,7 +77,7 @@ impl Assignment {
         false
     }
 
-    /// Walks the chain back from the node with room to the shard that lacked one.
+    /// Applies the chain of moves, from the node with spare capacity back to the shard that needed a node.
     fn exchange(&mut self, with_room: usize, mut reached: BTreeMap<usize, Step>) {
         self.load[with_room] += 1;
         let mut taken = with_room;

@@ -1,12 +1,13 @@
-//! Fair shares and the bounds above them.
+//! Computes each node's fair share and its load bound.
 
-/// How far above its fair share a node may go, in hundredths: room for replicas to stay where they are.
+/// A node's load bound as a percentage of its fair share. The slack lets replicas stay where they are.
 const BOUND_PERCENT: usize = 115;
 
-/// For each node the most it may hold of `wanted` things, of which one node can hold at most `most`.
+/// Returns each node's load bound for distributing `wanted` items, with no node holding more than `most`.
 ///
-/// The fair share goes by weight. A node whose share would be over `most` gets `most`, and the others share what it cannot
-/// hold. The bound is 1.15 times the share, rounded up. Bounds add up to `wanted` or more wherever that is possible.
+/// Fair shares are proportional to weight. A node whose share exceeds `most` gets `most`, and the others divide the
+/// excess. The bound is 1.15 times the share, rounded up. The bounds add up to at least `wanted` whenever that is
+/// possible.
 pub(super) fn bounds(weights: &[usize], wanted: usize, most: usize) -> Vec<usize> {
     let mut bounds: Vec<usize> = vec![0; weights.len()];
     let (mut left, mut sharing) = (wanted, weights.iter().sum::<usize>());

@@ -1,4 +1,4 @@
-//! What a plan promises, for clusters of all shapes.
+//! Tests the planner's guarantees on clusters of many shapes.
 
 use proptest::prelude::*;
 
@@ -100,7 +100,7 @@ proptest! {
         prop_assert_eq!(again, first);
     }
 
-    /// From any cluster to any other: the bounds hold even from a bad start.
+    /// The load bounds hold even if the current placement comes from an unrelated cluster.
     #[test]
     fn a_plan_from_any_start_is_sound(before in cluster(), after in cluster()) {
         let current = planned(&before).carried_out();
@@ -116,7 +116,7 @@ proptest! {
         prop_assert!(leader_loads(&plan).values().all(|load| *load <= bound));
     }
 
-    /// A newcomer takes at most its fair share, and nothing moves between the others but what exchanges need.
+    /// A new node takes at most its fair share, and replicas move between old nodes only to make that possible.
     #[test]
     fn a_join_moves_little(count in 3..12_u8) {
         let nodes: Vec<_> = (0..=count).map(|number| up(number, "")).collect();
