@@ -1,4 +1,4 @@
-//! The build that is made to be broken.
+//! Fault injection, compiled in only with the `inject` feature.
 
 use std::path::PathBuf;
 use std::process::abort;
@@ -13,10 +13,11 @@ use crate::{Bug, PLANTED_BUG, Point};
 const CRASH_POINT: &str = "CONCLAVE_CRASH_POINT";
 const SLOW_POINT: &str = "CONCLAVE_SLOW_POINT";
 
-/// The signal stops some thread of the process at once and this one a moment later. It must not go on meanwhile.
+/// Time to sleep after sending SIGSTOP. The signal may stop this thread slightly later, and it must not run on
+/// meanwhile.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 
-/// The point asked for, and how often it may still be passed.
+/// The requested crash point, and the number of hits left until the process stops there.
 struct Wanted {
     point: Option<Point>,
     left: AtomicU64,
@@ -33,7 +34,7 @@ static WANTED: LazyLock<Wanted> = LazyLock::new(|| {
     }
 });
 
-/// A point that takes longer while a file exists.
+/// A point at which threads are delayed while the file `switch` exists.
 struct Slow {
     point: Point,
     time: Duration,
@@ -62,7 +63,7 @@ static PLANTED: LazyLock<Option<Bug>> = LazyLock::new(|| {
     bug
 });
 
-/// Stops the process or waits if the environment asks for this point.
+/// Stops the process or delays the thread if an environment variable selects this point.
 pub fn reached(point: Point) {
     if let Some(slow) = SLOW.as_ref().filter(|slow| slow.point == point && slow.switch.exists()) {
         wait(slow.time);
@@ -84,12 +85,12 @@ fn wait(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// Whether the environment plants this bug.
+/// True if an environment variable enables this deliberate bug.
 pub fn planted(bug: Bug) -> bool {
     *PLANTED == Some(bug)
 }
 
-/// What this build injects, for the log of its start; none in the product.
+/// Describes the injected faults for the startup log. Production builds return `None`.
 pub fn announce() -> Option<String> {
     let point = WANTED.point.map(Point::name).unwrap_or("none");
     let bug = (*PLANTED).map(Bug::name).unwrap_or("none");

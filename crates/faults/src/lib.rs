@@ -1,15 +1,18 @@
-//! Crash points and planted bugs, for builds that are made to be broken.
+//! Fault injection for test builds: crash points and deliberately planted bugs.
 //!
-//! A [`Point`] is a place between two lines where a crash is worth a test. A [`Bug`] is a mistake that the suites must
-//! catch, or they are not believed. Both exist only with the feature `inject`, and do nothing until the environment asks
-//! for one; in the product they are empty functions. This crate must not know what its points mean.
+//! A [`Point`] is a place in the code where a crash is worth testing. A [`Bug`] is a deliberate mistake that the test
+//! suites must catch, to prove that they work. Both need the feature `inject` and are enabled by environment variables;
+//! in production they are empty functions. This crate must not know what its points mean.
 //!
-//! `CONCLAVE_CRASH_POINT=log-written` stops the process (SIGSTOP) the first time it comes there, `log-written:7` the
-//! seventh time. Whoever watches decides what comes next: a kill, or a power cut. `CONCLAVE_PLANTED_BUG=skip-sync` plants
-//! a bug. `CONCLAVE_SLOW_POINT=log-synced:1500:/tmp/slow` makes each thread that comes there wait 1,500 ms while that file
-//! exists. An unknown name ends the process: a typing error must not pass for a test that found nothing.
+//! - `CONCLAVE_CRASH_POINT=log-written` stops the process (SIGSTOP) the first time it reaches that point,
+//!   `log-written:7` the seventh time. The test then kills the process or simulates a power cut.
+//! - `CONCLAVE_PLANTED_BUG=skip-sync` enables a bug.
+//! - `CONCLAVE_SLOW_POINT=log-synced:1500:/tmp/slow` delays each thread at that point by 1,500 ms while that file
+//!   exists.
+//!
+//! An unknown name aborts the process, so that a typo does not look like a passing test.
 
-/// The variable that plants a bug, by its name.
+/// Environment variable that names the deliberate bug to enable.
 pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
 
 /// A place where a process may be stopped.
@@ -17,38 +20,38 @@ pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
 pub enum Point {
     /// A batch of the log is written, not synced.
     LogWritten,
-    /// A batch of the log is synced, and nobody has been told.
+    /// A batch of the log is synced, but its waiters have not been notified.
     LogSynced,
     /// A vote is written, not synced.
     VoteWritten,
-    /// A batch of entries is applied, its replies are not handed out.
+    /// A batch of entries is applied, but its replies have not been sent.
     Applied,
-    /// A purge is queued behind the state that makes it safe.
+    /// A log purge is queued after the state writes that make it safe.
     PurgeQueued,
     /// Some parts of a snapshot have arrived, not all.
     SnapshotReceiving,
     /// A snapshot is complete and about to replace the state.
     SnapshotInstalling,
-    /// A snapshot has replaced the state, and Raft has not been told.
+    /// A snapshot has replaced the state, but Raft has not been notified.
     SnapshotInstalled,
-    /// A lease of queue items is committed, the delivery not handed out.
+    /// A lease of queue items is committed, but the delivery has not been sent to the consumer.
     LeaseCommitted,
     /// A compacted document is about to be swapped in.
     CompactionSwap,
     /// A compacted document was swapped in.
     CompactionSwapped,
-    /// A damaged store is condemned in the identity file, and its successor does not exist yet.
+    /// A damaged store is marked unusable in the identity file, but its replacement does not exist yet.
     StoreCondemned,
 }
 
-/// A mistake to be caught.
+/// A deliberate bug that the test suites must catch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
     /// A sync of the log returns without syncing.
     SkipSync,
     /// A proposal is answered once it is written here, before a majority has it.
     AcknowledgeBeforeQuorum,
-    /// An acknowledgement of a delivery is accepted whatever its attempt.
+    /// An acknowledgement of a delivery is accepted without checking its attempt number.
     IgnoreFence,
     /// A read is served without the proof that this replica still leads.
     ReadWithoutBarrier,
@@ -56,7 +59,7 @@ pub enum Bug {
     RestoreLeadership,
     /// The last log entry is forgotten at a restart.
     DropLastEntry,
-    /// A snapshot is taken in whatever its checksums say.
+    /// A snapshot is accepted without verifying its checksums.
     SkipSnapshotChecksum,
 }
 
@@ -123,19 +126,19 @@ mod injected;
 #[cfg(feature = "inject")]
 pub use injected::{announce, planted, reached};
 
-/// Stops the process or waits if the environment asks for this point.
+/// Stops the process or delays the thread if an environment variable selects this point. A no-op in this build.
 #[cfg(not(feature = "inject"))]
 #[inline(always)]
 pub fn reached(_point: Point) {}
 
-/// Whether the environment plants this bug.
+/// True if an environment variable enables this deliberate bug. Always false in this build.
 #[cfg(not(feature = "inject"))]
 #[inline(always)]
 pub fn planted(_bug: Bug) -> bool {
     false
 }
 
-/// What this build injects, for the log of its start; none in the product.
+/// Describes the injected faults for the startup log. Production builds return `None`.
 #[cfg(not(feature = "inject"))]
 pub fn announce() -> Option<String> {
     None
