@@ -1,7 +1,7 @@
-//! Sends the figures of all sources to a collector, now and then.
+//! Periodically exports the metrics of all sources to an OTLP collector.
 //!
-//! One task does it, so a collector that hangs holds up the next export and nothing else. Figures are read when they are
-//! sent, so none gather meanwhile.
+//! A single task does this, so a hanging collector delays only the next export. Metrics are read at export time, so no
+//! backlog builds up.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -32,12 +32,12 @@ pub struct Exporter {
     task: AbortOnDropHandle<()>,
 }
 
-/// Where to, and how often.
+/// Destination and interval of the metrics export.
 pub struct Route {
     pub channel: Channel,
     pub headers: MetadataMap,
     pub interval: Duration,
-    /// What one export may take.
+    /// Timeout of one export.
     pub timeout: Duration,
 }
 
@@ -48,11 +48,11 @@ impl Exporter {
         Exporter { sources, stop, task }
     }
 
-    /// Sends the last figures.
+    /// Exports the metrics one last time and stops the task.
     pub async fn finish(self) {
         self.stop.cancel();
         if let Err(error) = self.task.await {
-            warn!(%error, "the export of metrics had broken off");
+            warn!(%error, "the metrics export task failed");
         }
     }
 }
@@ -78,12 +78,12 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
             Ok(Err(status)) => Some(reason(&status)),
             Err(_) => Some("it took too long".to_owned()),
         };
-        // Said when it changes: a collector may be away for days.
+        // Log only when the state changes, because a collector may be down for days.
         match &failure {
             Some(reason) if reached => {
-                warn!(%reason, "the collector takes no metrics; they are tried again in silence")
+                warn!(%reason, "metrics export failed; retrying without further warnings")
             }
-            None if !reached => info!("the collector takes metrics again"),
+            None if !reached => info!("metrics export works again"),
             _ => {}
         }
         reached = failure.is_none();
@@ -96,7 +96,7 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
     }
 }
 
-/// What a status says, and what is behind it: alone, "transport error" says little.
+/// Returns the status message with its root cause, since "transport error" alone says little.
 fn reason(status: &Status) -> String {
     let mut cause = status.source();
     while let Some(deeper) = cause.and_then(Error::source) {
@@ -106,14 +106,14 @@ fn reason(status: &Status) -> String {
     cause.map_or_else(|| said.to_owned(), |cause| format!("{said}: {cause}"))
 }
 
-/// The figures of all sources, and the start times that their persistent counters have in them. `taken` are those of the
-/// last export that the collector took.
+/// Reads the metrics of all sources, and returns them with the start times of their persistent counters. `taken` holds
+/// the start times of the last successful export.
 fn gather(
     sources: &Sources,
     start: SystemTime,
     taken: &[StartTimes],
 ) -> (ExportMetricsServiceRequest, Vec<StartTimes>) {
-    // Read outside of the lock: a source may take its time.
+    // Read the sources outside the lock, because a source may be slow.
     let sources = sources.lock().clone();
     let none = StartTimes::new();
     let read = |(index, (identity, source)): (usize, &(Identity, Arc<dyn Source>))| {

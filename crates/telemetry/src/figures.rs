@@ -1,12 +1,13 @@
-//! What the metrics are at one moment, gathered from whoever knows: for the page and for OTLP alike.
+//! Point-in-time metric values, collected from sources for both the Prometheus page and OTLP.
 
 use std::collections::BTreeMap;
 
 use crate::metric::{Kind, LabelValue, Metric};
 
-/// Who can say what it counts.
+/// A component that reports metric values on request.
 pub trait Source: Send + Sync {
-    /// Adds its figures. Called whenever somebody asks, on a thread of the runtime: it must not block for long.
+    /// Adds this source's metric values. Called on a runtime thread for each scrape or export, so it must not block for
+    /// long.
     fn read(&self, figures: &mut Figures);
 }
 
@@ -16,11 +17,11 @@ impl<F: Fn(&mut Figures) + Send + Sync> Source for F {
     }
 }
 
-/// The figures of one process or role.
+/// The metric values of one process or role.
 #[derive(Debug, Default)]
 pub struct Figures(BTreeMap<&'static str, Family>);
 
-/// All figures of one metric, by their labels.
+/// All values of one metric, keyed by their labels.
 #[derive(Debug)]
 pub struct Family {
     pub metric: &'static Metric,
@@ -30,43 +31,43 @@ pub struct Family {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Figure {
     Whole(u64),
-    /// For seconds, which are never whole.
+    /// A floating-point value, used for seconds.
     Real(f64),
     Spread(Spread),
 }
 
-/// What a histogram holds.
+/// A snapshot of a histogram's bucket counts and sum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Spread {
-    /// How many values lay in each of the ranges that the bounds part, those above the last at the end.
+    /// Number of values in each bucket. The last bucket counts values above the highest bound.
     pub counts: Vec<u64>,
-    /// Of all values, in the parts of the metric's unit.
+    /// Sum of all values, in the metric's integer unit (nanoseconds for durations).
     pub sum: u64,
 }
 
 impl Figures {
-    /// The figures of one source.
+    /// Reads the metric values of one source.
     pub fn of(source: &dyn Source) -> Figures {
         let mut figures = Figures::default();
         source.read(&mut figures);
         figures
     }
 
-    /// Sets a figure without labels.
+    /// Sets the value of a metric without labels.
     pub fn set(&mut self, metric: &'static Metric, value: u64) {
         self.put(metric, &[], Figure::Whole(value));
     }
 
-    /// Sets a figure with the value of its one label.
+    /// Sets the value of a metric that has one label.
     pub fn set_by(&mut self, metric: &'static Metric, label: LabelValue, value: u64) {
         self.put(metric, &[label], Figure::Whole(value));
     }
 
-    /// Sets a figure, in place of one with the same labels.
+    /// Sets a metric's value, replacing any earlier value with the same labels.
     ///
     /// # Panics
     ///
-    /// If labels or kind are not what the registry says: then every reader of the metric would be misled.
+    /// If the labels or the kind do not match the registry, since that would mislead every reader of the metric.
     pub fn put(&mut self, metric: &'static Metric, labels: &[LabelValue], figure: Figure) {
         let known = metric.labels.iter();
         let fits = known.len() == labels.len() && known.zip(labels).all(|(label, value)| label.values.allow(*value));
@@ -77,7 +78,7 @@ impl Figures {
         family.figures.insert(labels.to_vec(), figure);
     }
 
-    /// By name.
+    /// Returns the metrics with their values, ordered by name.
     pub fn families(&self) -> impl Iterator<Item = &Family> {
         self.0.values()
     }

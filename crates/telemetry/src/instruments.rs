@@ -1,7 +1,8 @@
-//! What counts while it works. Adding costs an atomic addition or two and never waits.
+//! Counters and histograms that are updated on the hot path. An update costs one or two atomic additions and never
+//! blocks.
 //!
-//! What is known anyway (how many replicas there are, how long a list is) is no instrument: its owner says it when asked,
-//! as a [`Source`](crate::Source).
+//! Values that are known anyway, such as the number of replicas, need no instrument: their owner reports them on
+//! request, as a [`Source`](crate::Source).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::figures::{Figure, Figures, Spread};
 use crate::metric::{Kind, LabelValue, Metric};
 use crate::{metrics, trace};
 
-/// Counts what happens.
+/// A monotonic event counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -28,28 +29,28 @@ impl Counter {
     }
 }
 
-/// Counts values by size.
+/// A histogram with fixed bucket bounds.
 #[derive(Debug)]
 pub struct Histogram {
     bounds: &'static [u64],
-    /// One more than there are bounds.
+    /// Bucket counts: one per bound, plus one for larger values.
     counts: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
 impl Histogram {
-    /// With the bounds that the registry gives the metric.
+    /// Creates a histogram with the bucket bounds that the registry defines for `metric`.
     ///
     /// # Panics
     ///
-    /// If the metric is no histogram.
+    /// If the metric is not a histogram.
     pub fn new(metric: &Metric) -> Histogram {
         let Kind::Histogram(bounds) = metric.kind else { panic!("{} is no histogram", metric.name) };
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Histogram { bounds, counts, sum: AtomicU64::new(0) }
     }
 
-    /// Adds a value, in the parts of the metric's unit.
+    /// Records a value, in the metric's integer unit (nanoseconds for durations).
     pub fn record(&self, value: u64) {
         let range = self.bounds.partition_point(|bound| *bound < value);
         self.counts[range].fetch_add(1, Ordering::Relaxed);
@@ -66,7 +67,7 @@ impl Histogram {
     }
 }
 
-/// What a host counts while it writes.
+/// Counters and histograms of a host's write path.
 #[derive(Debug)]
 pub struct HostInstruments {
     pub entry_duration: Histogram,
@@ -105,7 +106,7 @@ impl HostInstruments {
     }
 }
 
-/// What a gateway counts while it forwards.
+/// Counters and histograms of the calls and frames that a gateway forwards.
 #[derive(Debug, Default)]
 pub struct GatewayInstruments {
     calls: RwLock<BTreeMap<Call, Arc<Histogram>>>,
@@ -114,12 +115,12 @@ pub struct GatewayInstruments {
     pub frames_out: Counter,
 }
 
-/// A method and the number of the code that it ended with.
+/// A gRPC method and the status code that the call ended with.
 type Call = (&'static str, usize);
 
 impl GatewayInstruments {
-    /// Counts a unary call. `path` is one that the gateway knows, as `/conclave.v1.QueueService/SendItems`; `code` the
-    /// number of its gRPC status.
+    /// Records a finished unary call. `path` is a known method, such as `/conclave.v1.QueueService/SendItems`, and
+    /// `code` is its numeric gRPC status.
     pub fn call_ended(&self, path: &'static str, code: i32, took: Duration) {
         let call = (path, usize::try_from(code).ok().filter(|code| *code < metrics::CODES.len()).unwrap_or(UNKNOWN));
         let known = self.calls.read().get(&call).cloned();
@@ -132,7 +133,7 @@ impl GatewayInstruments {
 
     pub fn read(&self, figures: &mut Figures) {
         for ((path, code), histogram) in &*self.calls.read() {
-            // Without the package: it is the same for all.
+            // Strip the package name, which is the same for all methods.
             let method = path.rsplit_once('.').map_or(*path, |(_, method)| method);
             let labels = [LabelValue::Name(method), LabelValue::Name(metrics::CODES[*code])];
             figures.put(&metrics::CALL_DURATION, &labels, Figure::Spread(histogram.spread()));
@@ -143,7 +144,7 @@ impl GatewayInstruments {
     }
 }
 
-/// What gRPC makes of a code that it does not know.
+/// The gRPC status `UNKNOWN`, used for codes that are out of range.
 const UNKNOWN: usize = 2;
 
 #[cfg(test)]

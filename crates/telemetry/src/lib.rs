@@ -1,12 +1,12 @@
-//! Metrics, traces and logs of the roles; OpenTelemetry is tamed here.
+//! Metrics, traces and logs of hosts and gateways. Wraps OpenTelemetry for the other crates.
 //!
-//! Every metric is a row of the registry, [`metrics`]. Who counts uses [`instruments`], or says what it knows when asked,
-//! as a [`Source`]; from the same [`figures`] come the [`page`] for Prometheus and what is sent by OTLP. [`trace`] carries
-//! the context of a call from hop to hop and names its spans. [`start()`] puts logs, traces and metrics into operation as
-//! [`settings`] say.
+//! Every metric is defined in the registry, [`metrics`]. Components update [`instruments`], or report values on request
+//! as a [`Source`]. The same [`figures`] (metric values) feed the Prometheus [`page`] and the OTLP export. [`trace`]
+//! propagates a call's trace context and names its spans. [`start()`] starts logs, traces and metrics according to
+//! [`settings`].
 //!
-//! Nothing here waits for a collector, and nothing is sent unless one is named. This crate must not know what its metrics
-//! mean to their owners, nor any other crate of ours.
+//! Nothing here blocks on a collector, and nothing is sent unless one is configured. This crate must not know what its
+//! metrics mean, nor depend on any other Conclave crate.
 
 mod export;
 pub mod figures;

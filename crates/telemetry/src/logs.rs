@@ -1,4 +1,4 @@
-//! Lines of the log: for people or as JSON, with the ids of the trace that they belong to.
+//! Formats log lines as text or JSON, with their trace and span ids.
 
 use std::fmt;
 
@@ -48,7 +48,7 @@ where
     }
 }
 
-/// Of the span that this thread works in, if its trace is kept.
+/// Trace and span id of the current span, if its trace is sampled.
 #[derive(Debug, Serialize)]
 struct Ids {
     trace_id: String,
@@ -145,7 +145,7 @@ mod tests {
         }
     }
 
-    /// What is logged in one format, without a trace and then with one.
+    /// Logs one line outside a trace and one inside, and returns both in `format`.
     fn logged(format: LogFormat) -> Vec<String> {
         let sink = Sink::default();
         let writer = sink.clone();

@@ -1,27 +1,27 @@
-//! What a metric is: its name in OpenTelemetry and in Prometheus, unit, labels and meaning.
+//! The definition of a metric: its OpenTelemetry and Prometheus names, unit, labels and help text.
 
 /// One metric of the registry, [`crate::metrics`].
 #[derive(Debug)]
 pub struct Metric {
-    /// As OpenTelemetry names it: words and dots, no unit.
+    /// The OpenTelemetry name: dot-separated words, without a unit.
     pub name: &'static str,
-    /// What Prometheus has called it for long, where that is not made from `name`.
+    /// The conventional Prometheus name, if it cannot be derived from `name`.
     pub known_as: Option<&'static str>,
     pub kind: Kind,
     pub unit: Unit,
     pub labels: &'static [Label],
-    /// One or two sentences.
+    /// Help text of one or two sentences.
     pub meaning: &'static str,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows; begins at 0 when its process or replica does.
+    /// A monotonic counter that starts at 0 when its process or replica starts.
     Counter,
-    /// Only grows, and goes on from what the store says: for what is counted over more than one process.
+    /// A monotonic counter that is restored from the store, so it continues across restarts.
     PersistentCounter,
     Gauge,
-    /// How often a value was up to each of these bounds, in the parts that [`Unit::parts`] counts.
+    /// A histogram with these upper bucket bounds, in the integer unit given by [`Unit::parts`].
     Histogram(&'static [u64]),
 }
 
@@ -29,7 +29,7 @@ pub enum Kind {
 pub enum Unit {
     Seconds,
     Bytes,
-    /// So many of these, in the singular.
+    /// A count of the named thing, given in the singular.
     Count(&'static str),
 }
 
@@ -39,7 +39,7 @@ pub struct Label {
     pub values: Values,
 }
 
-/// What a label may say. Never a name that clients choose: every value is a time series of its own.
+/// The allowed values of a label. Never names that clients choose, because each value creates a time series.
 #[derive(Debug)]
 pub enum Values {
     /// Numbers from 0 to below this bound.
@@ -50,8 +50,8 @@ pub enum Values {
 }
 
 impl Metric {
-    /// As Prometheus names it, by the rules with which OpenTelemetry's names are turned into its: underscores, then the
-    /// unit, then `_total` on a counter.
+    /// Returns the Prometheus name, derived by OpenTelemetry's rules: underscores, then the unit, then `_total` on a
+    /// counter.
     pub fn prometheus_name(&self) -> String {
         if let Some(known) = self.known_as {
             return known.to_owned();
@@ -82,7 +82,7 @@ impl Kind {
 }
 
 impl Unit {
-    /// As UCUM writes it, which OpenTelemetry does.
+    /// Returns the unit's UCUM code, as OpenTelemetry uses it.
     pub fn code(self) -> String {
         match self {
             Unit::Seconds => "s".to_owned(),
@@ -99,7 +99,7 @@ impl Unit {
         }
     }
 
-    /// How many whole parts make one unit: histograms count in whole numbers.
+    /// Returns the scale of the integers that histograms record, such as nanoseconds per second.
     pub fn parts(self) -> u64 {
         match self {
             Unit::Seconds => 1_000_000_000,
@@ -119,7 +119,7 @@ impl Values {
     }
 }
 
-/// What a label says. A name is part of the program, so that no client can make up another.
+/// The value of a label. Names are static strings, so clients cannot create new time series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LabelValue {
     Number(u32),

@@ -1,7 +1,8 @@
-//! The registry: every metric that a process of Conclave shows, and nothing that none shows.
+//! The registry of all metrics that Conclave's processes expose.
 //!
-//! Whoever counts names a row here, so a page, a dashboard and the reference (`docs/telemetry.md`) cannot disagree. Rooms,
-//! participants and queues are never labels: they are as many as clients like.
+//! Code that records a metric refers to its definition here, so the metrics page, the dashboards and the reference
+//! (`docs/telemetry.md`) cannot disagree. Rooms, participants and queues are never labels, because clients can create
+//! any number of them.
 
 use crate::metric::Kind::{Counter, Gauge, Histogram, PersistentCounter};
 use crate::metric::Unit::{Bytes, Count, Seconds};
@@ -13,7 +14,8 @@ pub struct Section {
     pub metrics: &'static [&'static Metric],
 }
 
-/// A section's rows: the name in the program, the name in OpenTelemetry, and what [`Metric`] asks for.
+/// Defines a section of metrics. Each row has the Rust name, the OpenTelemetry name, and the other fields of
+/// [`Metric`].
 macro_rules! section {
     ($section:ident $title:literal: $($id:ident $name:literal $kind:expr, $unit:expr, $labels:expr, $meaning:literal;)*) => {
         $(pub static $id: Metric = Metric {
@@ -31,14 +33,14 @@ macro_rules! section {
 /// Every section, in the order of the reference.
 pub static SECTIONS: [&Section; 6] = [&REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &PROCESS];
 
-/// Shards are fixed when a cluster is founded; more than this are refused then.
+/// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
 const BY_SHARD: &[Label] = &[Label { name: "shard", values: Values::Below(4_096) }];
 const BY_FAMILY: &[Label] = &[Label { name: "family", values: Values::OneOf(&["log", "state", "node"]) }];
 const BY_DIRECTION: &[Label] = &[Label { name: "direction", values: Values::OneOf(&["in", "out"]) }];
 const BY_CALL: &[Label] =
     &[Label { name: "method", values: Values::Methods }, Label { name: "code", values: Values::OneOf(&CODES) }];
 
-/// The codes of gRPC, by their numbers.
+/// Names of the gRPC status codes, indexed by number.
 pub const CODES: [&str; 17] = [
     "OK",
     "CANCELLED",
@@ -59,7 +61,7 @@ pub const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-/// From a sync on a fast disk to a call that waits out an election, in nanoseconds.
+/// Bucket bounds for durations, in nanoseconds: from a sync on a fast disk to a call that waits for an election.
 const TIMES: &[u64] = &[
     250_000,
     500_000,
@@ -76,7 +78,7 @@ const TIMES: &[u64] = &[
     2_500_000_000,
     10_000_000_000,
 ];
-/// Up to the most that an entry holds.
+/// Bucket bounds for commands per log entry, up to the maximum.
 const COMMANDS: &[u64] = &[1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1_024];
 
 section! { REPLICAS_OF_A_HOST "Replicas of a host":
@@ -186,7 +188,7 @@ section! { GATEWAY "Gateway":
         "Bytes of clients that are kept to be sent again if a host is lost.";
 }
 
-/// What libraries for Prometheus show of every process, under the names that its users know.
+/// The standard process metrics of Prometheus client libraries, under their usual names.
 pub static PROCESS: Section = Section {
     title: "Every process",
     metrics: &[&PROCESS_CPU, &PROCESS_MEMORY, &PROCESS_FILES, &PROCESS_MAX_FILES, &PROCESS_THREADS, &PROCESS_START],
@@ -267,7 +269,7 @@ mod tests {
             assert_eq!(name.contains("_bytes"), metric.unit == Bytes, "{name}");
             assert!(metric.meaning.ends_with('.') && !metric.meaning.contains("  "), "{name}");
             assert!(names.insert(name.clone()) && names.insert(metric.name.to_owned()), "{name} is there twice");
-            // What a histogram's series end in belongs to it alone.
+            // These suffixes are reserved for the series of histograms.
             assert!(["_bucket", "_sum", "_count"].iter().all(|end| !name.ends_with(end)), "{name}");
         }
     }
@@ -278,7 +280,7 @@ mod tests {
             let values = |label: &Label| match label.values {
                 Values::Below(bound) => bound as usize,
                 Values::OneOf(names) => names.len(),
-                // More than the API has.
+                // An upper bound on the number of API methods.
                 Values::Methods => 100,
             };
             metric.labels.iter().map(values).product()

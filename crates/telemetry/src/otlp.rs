@@ -1,4 +1,4 @@
-//! Figures as OTLP wants them.
+//! Converts metric values to OTLP messages.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -17,10 +17,10 @@ use crate::metric::{self, Kind, LabelValue};
 use crate::settings::Identity;
 use crate::start_times::StartTimes;
 
-/// Since when counters count, and when they were read.
+/// The start times of counters, and the time at which they were read.
 #[derive(Debug, Clone, Copy)]
 pub struct Times<'a> {
-    /// Of all but the persistent counters.
+    /// Start time of all series except the persistent counters.
     pub start: SystemTime,
     pub persistent: &'a StartTimes,
     pub now: SystemTime,
@@ -32,7 +32,7 @@ impl Times<'_> {
     }
 }
 
-/// The figures of one source.
+/// Converts the metric values of one source.
 pub fn metrics(identity: &Identity, figures: &Figures, times: Times<'_>) -> ResourceMetrics {
     let scope = InstrumentationScope {
         name: "conclave".to_owned(),

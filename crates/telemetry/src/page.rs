@@ -1,4 +1,4 @@
-//! The page `/metrics`: figures as text for Prometheus.
+//! The `/metrics` page: metric values in the Prometheus text format.
 
 use std::fmt::{self, Write};
 
@@ -8,18 +8,18 @@ use http::{HeaderValue, Response};
 use crate::figures::{Family, Figure, Figures, Spread};
 use crate::metric::{Kind, LabelValue, Metric};
 
-/// Where it is found.
+/// HTTP path of the metrics page.
 pub const PATH: &str = "/metrics";
 const FORMAT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 
-/// The figures as an answer to a GET.
+/// Returns the metrics page as an HTTP response.
 pub fn response(figures: &Figures) -> Response<String> {
     let mut response = Response::new(text(figures));
     response.headers_mut().insert(CONTENT_TYPE, FORMAT);
     response
 }
 
-/// The figures as text.
+/// Renders metric values in the Prometheus text format.
 pub fn text(figures: &Figures) -> String {
     let mut page = String::new();
     for family in figures.families() {
@@ -43,7 +43,7 @@ fn write(page: &mut String, Family { metric, figures }: &Family) -> fmt::Result 
     Ok(())
 }
 
-/// Each bucket holds those below it too, and `le` is its bound.
+/// Writes a histogram's series. Buckets are cumulative, and `le` is the upper bound.
 fn write_spread(page: &mut String, name: &str, metric: &Metric, labels: &str, spread: &Spread) -> fmt::Result {
     let Kind::Histogram(bounds) = metric.kind else { return Ok(()) };
     let parts = metric.unit.parts() as f64;

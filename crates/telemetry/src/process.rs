@@ -1,4 +1,4 @@
-//! What the system says of this process, as every library for Prometheus shows it. Linux only; elsewhere there is none.
+//! Reads the standard Prometheus process metrics from `/proc`. Linux only; on other systems they are omitted.
 
 use std::fs;
 
@@ -8,9 +8,9 @@ use rustix::process::{Resource, getrlimit};
 use crate::figures::{Figure, Figures};
 use crate::metrics;
 
-/// Adds the figures of this process.
+/// Adds the metric values of this process.
 pub fn read(figures: &mut Figures) {
-    // One that cannot be read is left out: a page without it is worth more than none.
+    // Skip any value that cannot be read, so that the rest of the page is still served.
     if let Some(stat) = fs::read_to_string("/proc/self/stat").ok().as_deref().and_then(Stat::parse) {
         let ticks = clock_ticks_per_second() as f64;
         figures.put(&metrics::PROCESS_CPU, &[], Figure::Real(stat.cpu_ticks as f64 / ticks));
@@ -22,7 +22,7 @@ pub fn read(figures: &mut Figures) {
         }
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        // Without the one that reads them.
+        // Exclude the descriptor that is open for listing them.
         figures.set(&metrics::PROCESS_FILES, open.count().saturating_sub(1) as u64);
     }
     if let Some(most) = getrlimit(Resource::Nofile).current {
@@ -30,22 +30,22 @@ pub fn read(figures: &mut Figures) {
     }
 }
 
-/// What `/proc/self/stat` holds, as far as it is shown.
+/// The fields of `/proc/self/stat` that are exposed as metrics.
 #[derive(Debug, PartialEq, Eq)]
 struct Stat {
     cpu_ticks: u64,
     threads: u64,
-    /// Since the system's start.
+    /// Start time of the process, in clock ticks since boot.
     start_ticks: u64,
     resident_pages: u64,
 }
 
 impl Stat {
     fn parse(text: &str) -> Option<Stat> {
-        // The second field is the program's name in brackets, which may hold anything.
+        // The second field is the program's name in parentheses, which may contain any character.
         let (_, rest) = text.rsplit_once(')')?;
         let fields: Vec<&str> = rest.split_whitespace().collect();
-        // Counted from 1 in the manual, and `rest` begins with the third.
+        // The man page numbers the fields from 1, and `rest` begins with the third.
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         Some(Stat {
             cpu_ticks: field(14)? + field(15)?,
@@ -56,7 +56,7 @@ impl Stat {
     }
 }
 
-/// When the system started, in seconds since 1970.
+/// Parses the system's boot time, in Unix seconds.
 fn boot_time(text: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }

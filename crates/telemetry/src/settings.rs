@@ -1,7 +1,7 @@
-//! What telemetry runs with.
+//! Telemetry settings.
 //!
-//! A caller takes what the variables of OpenTelemetry say ([`Settings::from_variables`]) and overwrites what its own
-//! configuration knows better.
+//! A caller reads them from OpenTelemetry's environment variables ([`Settings::from_variables`]) and then overrides
+//! fields from its own configuration.
 
 mod environment;
 mod variables;
@@ -15,37 +15,38 @@ pub use variables::IgnoredVariable;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     pub identity: Identity,
-    /// Where traces go; nowhere if there is none.
+    /// Collector for traces. `None` disables their export.
     pub traces: Option<Collector>,
-    /// Where metrics go; nowhere if there is none.
+    /// Collector for metrics. `None` disables their export.
     pub metrics: Option<Collector>,
-    /// The part of the traces beginning here that is kept: 0 to 1. What a caller began is kept if the caller keeps it.
+    /// Sampling ratio, 0 to 1, for traces that begin here. A trace begun by a caller follows the caller's sampling
+    /// decision.
     pub sampled: f64,
-    /// Between two exports of metrics. Default 60 s.
+    /// Interval between exports of metrics. Default 60 s.
     pub metric_interval: Duration,
-    /// What is logged, as `tracing` understands it.
+    /// Log filter, in the syntax of `tracing`.
     pub log: String,
     pub log_format: LogFormat,
-    /// Variables that were not understood. They are logged once the log is in operation.
+    /// Environment variables with invalid values. They are logged once logging has started.
     pub ignored: Vec<IgnoredVariable>,
 }
 
-/// Who sends the telemetry.
+/// Identifies the process that sends the telemetry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// What it is: `conclave-host`.
+    /// Service name, such as `conclave-host`.
     pub service: String,
-    /// Which one of them.
+    /// Id of this instance of the service.
     pub instance: String,
-    /// What else the operator says of it.
+    /// Additional resource attributes set by the operator.
     pub attributes: Vec<(String, String)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -55,7 +56,7 @@ pub struct Collector {
     pub address: http::Uri,
     /// Sent with every export, for example the collector's key.
     pub headers: http::HeaderMap,
-    /// What one export may take. Default 10 s.
+    /// Timeout of one export. Default 10 s.
     pub timeout: Duration,
 }
 
@@ -66,7 +67,7 @@ impl Collector {
 }
 
 impl Identity {
-    /// As attributes of OpenTelemetry.
+    /// Returns the identity as OpenTelemetry resource attributes.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
         let own = [("service.name", self.service.as_str()), ("service.instance.id", self.instance.as_str())];
         own.into_iter().chain(self.attributes.iter().map(|(key, value)| (key.as_str(), value.as_str())))

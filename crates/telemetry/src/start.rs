@@ -1,4 +1,4 @@
-//! Puts logs, traces and metrics into operation for one process, and ends them.
+//! Starts and stops logging, tracing and metrics export for one process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,13 +24,13 @@ use crate::logs::Lines;
 use crate::settings::{Collector, Identity, Settings};
 use crate::trace::{self, Chooser};
 
-/// What the last export may hold up the end of the process.
+/// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// What prints each frame of a WebSocket at its lowest level: editors send their tokens in some.
+/// Log target that prints each WebSocket frame at trace level. Some frames contain editors' tokens.
 const FRAMES: &str = "tungstenite";
 
-/// What tells at `info` of each heartbeat and each entry that is purged.
+/// Log target that logs every heartbeat and every purged entry at `info` level.
 const TALKATIVE: &str = "openraft";
 
 #[derive(Debug, thiserror::Error)]
@@ -41,15 +41,15 @@ pub enum StartError {
     Started(#[from] TryInitError),
 }
 
-/// Telemetry in operation. Dropped without [`Telemetry::finish`], it loses what was not sent yet and waits for nothing.
+/// Running telemetry. Dropping it without [`Telemetry::finish`] discards unsent data and does not block.
 #[must_use = "what was not sent yet is lost unless it is finished"]
 pub struct Telemetry {
     traces: Option<SdkTracerProvider>,
     metrics: Option<Exporter>,
 }
 
-/// Starts logging to standard error, and the export of what [`Settings`] have a collector for. Once in a process, within a
-/// runtime of tokio. Traces are sent on a thread that the SDK makes, so this is for the binary alone.
+/// Starts logging to standard error, and exporting to the collectors in [`Settings`]. Call it once per process, inside
+/// a tokio runtime. Only binaries should call it, because the OpenTelemetry SDK spawns a thread to send traces.
 pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     let built = settings.traces.as_ref().map(|collector| traces(&settings.identity, collector)).transpose();
     let (traces, failure) = match built {
@@ -70,10 +70,10 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
         .event_format(Lines::from(settings.log_format))
         .with_writer(std::io::stderr)
         .with_ansi(false)
-        // They would go to where the log cannot go, and panic there.
+        // Internal errors would be printed to the same failing stderr, and that would panic.
         .log_internal_errors(false)
         .with_filter(wanted(&settings.log)?.and(everything_else()));
-    // As a list: an absent layer that stood between them would want every span.
+    // Use a list, because an absent `Option` layer would enable every span.
     let layers: Vec<_> = spans.into_iter().chain([logs.boxed()]).collect();
     tracing_subscriber::registry().with(layers).try_init()?;
     for ignored in &settings.ignored {
@@ -94,7 +94,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
 }
 
 impl Telemetry {
-    /// Exports the figures of a source from now on, as those of `identity`. A process may have several.
+    /// Adds a source whose metrics are exported under `identity`. A process may have several sources.
     pub fn export(&self, identity: Identity, source: Arc<dyn Source>) {
         if let Some(metrics) = &self.metrics {
             metrics.sources.lock().push((identity, source));
@@ -105,7 +105,7 @@ impl Telemetry {
     pub async fn finish(self) {
         let traces = async {
             if let Some(provider) = self.traces {
-                // It blocks, while the runtime does the sending.
+                // The shutdown blocks, and needs the runtime to stay free to do the sending.
                 let ended = tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(FLUSH_WITHIN)).await;
                 if !matches!(ended, Ok(Ok(()))) {
                     warn!("the last traces could not be sent");
@@ -133,13 +133,13 @@ fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, Expo
     let attributes = identity.pairs().map(|(key, value)| KeyValue::new(key.to_owned(), value.to_owned()));
     let provider = SdkTracerProvider::builder()
         .with_resource(Resource::builder_empty().with_attributes(attributes).build())
-        // Those that are not wanted are never begun.
+        // No sampling is needed here: the layer's filter never creates unsampled spans.
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_batch_exporter(exporter);
     Ok(provider.build())
 }
 
-/// The filter that was asked for; what would drown everything else only warns, unless it is named.
+/// Builds the log filter. Limits openraft to warnings, unless `filter` names it.
 fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
     let wanted = EnvFilter::try_new(filter)?;
     let only_warns = wanted.max_level_hint().is_some_and(|level| level <= LevelFilter::WARN);
@@ -149,8 +149,8 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
     Ok(wanted.add_directive(format!("{TALKATIVE}=warn").parse()?))
 }
 
-/// Nobody else's spans, and of those that begin a trace this part. The highest level is said in both filters: without it
-/// every statement of any level would be looked at.
+/// Returns the filter for exported spans: only Conclave's own, and only the fraction `part` of root spans. Both filters
+/// set a maximum level hint, because otherwise every log statement of any level would be evaluated.
 fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     let chooser = Chooser::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
@@ -166,7 +166,7 @@ fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     .with_max_level_hint(LevelFilter::INFO)
 }
 
-/// Whatever is to be logged, but for spans and for [`FRAMES`].
+/// Returns a log filter that excludes exported spans and the trace-level output of [`FRAMES`].
 fn everything_else() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;
@@ -175,7 +175,7 @@ fn everything_else() -> FilterFn {
     FilterFn::new(is_logged as fn(&Metadata<'_>) -> bool).with_max_level_hint(LevelFilter::TRACE)
 }
 
-/// A connection that is made when it is needed, and again when it is lost.
+/// Returns a channel that connects on first use and reconnects after a lost connection.
 fn channel(collector: &Collector) -> Channel {
     collector.endpoint().connect_timeout(CONNECT_WITHIN).timeout(collector.timeout).connect_lazy()
 }

@@ -1,8 +1,9 @@
 //! Start times of persistent counters, for OTLP.
 //!
-//! At its start time a counter is 0. A persistent counter goes on from what the store says, so the start of the process is
-//! wrong for it: back ends that compute differences would show its whole value as a rise after each restart. OpenTelemetry's
-//! data model has a form for an unknown start: the first point starts at its own time, and all later ones repeat that.
+//! OTLP assumes that a counter is 0 at its start time. A persistent counter is restored from the store, so with the
+//! process's start time, back ends would show its whole value as an increase after each restart. This uses
+//! OpenTelemetry's form for an unknown start time: the first point starts at its own timestamp, and all later points
+//! repeat that start time.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -10,11 +11,11 @@ use std::time::SystemTime;
 use crate::figures::Figures;
 use crate::metric::{Kind, LabelValue};
 
-/// By the metric's name and the labels.
+/// Start time of each series, keyed by metric name and label values.
 pub type StartTimes = BTreeMap<(&'static str, Vec<LabelValue>), SystemTime>;
 
-/// The start times of a source's persistent counters. `taken` are those of the last export that a collector took: a series
-/// without one has its first point `now`.
+/// Returns the start times of a source's persistent counters. `taken` holds those of the last successful export; a
+/// series that is missing there starts at `now`.
 pub fn start_times(figures: &Figures, taken: &StartTimes, now: SystemTime) -> StartTimes {
     let mut start_times = StartTimes::new();
     for family in figures.families().filter(|family| family.metric.kind == Kind::PersistentCounter) {
@@ -34,7 +35,7 @@ mod tests {
     use super::*;
     use crate::metrics;
 
-    /// Figures of a host with replicas of these shards.
+    /// Returns the metric values of a host with replicas of these shards.
     fn figures(shards: &[u32]) -> Figures {
         let mut figures = Figures::default();
         figures.set(&metrics::REBUILDS, 1);

@@ -1,14 +1,13 @@
-//! The spans of a call on its way, and how its trace goes from hop to hop.
+//! Creates the spans of a call and propagates its trace context between processes.
 //!
 //! ```text
 //! client ──headers──► edge_call ──headers──► host_call ─► queue ─► commit ─► apply … deliver ──headers──► receiver
 //!  └──────────────────────────headers of the item──────────────────────────────────────┘
 //! ```
 //!
-//! The context travels as W3C Trace Context, `traceparent` and `tracestate`, in the headers of calls and of queue items.
-//! Only the edge begins traces; everybody behind it makes spans for what belongs to a trace that is kept, and the rest
-//! costs a look at the headers. While no traces are exported there are no spans, and a caller's headers are passed on as
-//! they came.
+//! The context is sent as W3C Trace Context (`traceparent` and `tracestate`) in the headers of calls and of queue
+//! items. Only gateways begin traces. Hosts create spans only for sampled traces, so other calls cost just a header
+//! lookup. If trace export is off, there are no spans and a caller's headers are forwarded unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,15 +26,15 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use crate::metrics::CODES;
 
-/// What marks the spans that are exported.
+/// The `tracing` target of exported spans.
 pub(crate) const TARGET: &str = "conclave_trace";
-/// What marks those that begin a trace: only a part of them is made at all.
+/// The `tracing` target of root spans, of which only a sampled fraction is created.
 pub(crate) const BEGINNING: &str = "conclave_trace_beginning";
 
-/// The span of a call, with the attributes of OpenTelemetry's conventions for RPC, which are stable since their version
-/// 1.45. The last three of `rpc.` are older and stay for queries that were written for them.
+/// Creates the span of a call, with the attributes of OpenTelemetry's RPC conventions (stable since their version
+/// 1.45). The last three `rpc.` attributes are older, and are kept for existing queries.
 ///
-/// A macro, because what marks a span is part of the program.
+/// This is a macro because a span's target must be a compile-time constant.
 macro_rules! call {
     ($target:expr, $path:expr) => {{
         let name = $path.trim_start_matches('/');
@@ -59,7 +58,7 @@ macro_rules! call {
     }};
 }
 
-/// Where a context travels: the headers of a call, or those of a queue item.
+/// A carrier of trace context: the headers of a call or of a queue item.
 pub trait Headers {
     fn value(&self, name: &str) -> Option<&str>;
     /// All values of a header that holds a list, as one list. Empty if there is none.
@@ -98,7 +97,7 @@ impl Headers for BTreeMap<String, String> {
     }
 }
 
-/// The span of a call where it enters the cluster. A call without a trace begins one here.
+/// Creates the span of a call that enters the cluster at a gateway. A call without trace context may begin a new trace.
 pub fn edge_call(path: &str, headers: &impl Headers) -> Span {
     match caller(headers) {
         None => call!(BEGINNING, path),
@@ -107,20 +106,20 @@ pub fn edge_call(path: &str, headers: &impl Headers) -> Span {
     }
 }
 
-/// The span of a call behind the edge, or of a session's frame that brings headers.
+/// Creates the span of a call that reaches a host, or of a session frame that carries headers.
 pub fn host_call(path: &str, headers: &impl Headers) -> Span {
     let caller = caller(headers).filter(is_kept);
     caller.map_or_else(Span::none, |caller| belonging_to(caller, call!(TARGET, path)))
 }
 
-/// Notes the room that a call is about.
+/// Records the call's room on the span.
 pub fn in_room(span: &Span, room: &str) {
     span.record("conclave.room", room);
 }
 
-/// Notes the number of the gRPC code that a call ended with.
+/// Records the call's gRPC status code on the span.
 pub fn ended(span: &Span, code: i32) {
-    /// What is the server's fault: unknown, deadline exceeded, unimplemented, internal, unavailable, data loss.
+    /// Codes that count as server errors: unknown, deadline exceeded, unimplemented, internal, unavailable, data loss.
     const FAULTS: [i32; 6] = [2, 4, 12, 13, 14, 15];
     let name = usize::try_from(code).ok().and_then(|code| CODES.get(code).copied()).unwrap_or("UNKNOWN");
     span.record("rpc.status_code", name);
@@ -131,23 +130,23 @@ pub fn ended(span: &Span, code: i32) {
     }
 }
 
-/// Notes that an item was handed to a receiver, in the trace that its sender gave it.
+/// Records the delivery of a queue item as a span in its sender's trace.
 pub fn delivered(headers: &impl Headers) {
     if let Some(sender) = caller(headers).filter(is_kept) {
         belonging_to(sender, tracing::info_span!(target: TARGET, parent: None, "deliver", otel.kind = "internal"));
     }
 }
 
-/// Writes the context of a span into headers that go out. They stay as they are if the span is not part of a trace.
+/// Writes a span's trace context into outgoing headers. Leaves them unchanged if the span is not part of a trace.
 pub fn inject(span: &Span, headers: &mut impl Headers) {
     if !span.is_disabled() {
         TraceContextPropagator::new().inject_context(&span.context(), &mut Outgoing(headers));
     }
 }
 
-/// Traced writes on their way through a host: each waits for its log entry (`queue`), goes to a majority of disks
-/// (`commit`) and is applied (`apply`). Clones are the same writes; the last stage ends when the last clone is dropped.
-/// Most are empty, and then all of this costs nothing.
+/// Traces writes through their stages on a host: waiting for a log entry (`queue`), replication (`commit`) and `apply`.
+/// Clones share the same writes, and the last stage ends when the last clone is dropped. Without sampled writes it is
+/// empty and costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Passage(Option<Arc<Writes>>);
 
@@ -160,14 +159,14 @@ struct Write {
 }
 
 impl Passage {
-    /// The write of the call that this task works on.
+    /// Starts tracing the write of the current span's call.
     pub fn of_current() -> Passage {
         Passage::of(Span::current())
     }
 
-    /// The write of a call. It waits for its entry from now on.
+    /// Starts tracing the write of `call`, in the `queue` stage.
     pub fn of(call: Span) -> Passage {
-        // Others may have spans of their own for their logs.
+        // Ignore spans that other libraries create for their logging.
         if call.is_disabled() || !call.metadata().is_some_and(|metadata| is_ours(metadata.target())) {
             return Passage::default();
         }
@@ -176,7 +175,7 @@ impl Passage {
     }
 }
 
-/// Writes that share a log entry go on together; what they came in is empty then.
+/// Merges the traced writes that share a log entry. The inputs are left empty.
 impl FromIterator<Passage> for Passage {
     fn from_iter<T: IntoIterator<Item = Passage>>(passages: T) -> Self {
         let writes = passages.into_iter().filter_map(|passage| passage.0);
@@ -185,28 +184,28 @@ impl FromIterator<Passage> for Passage {
     }
 }
 
-/// Log entries with traced writes that Raft has, for whoever applies them.
+/// Proposed log entries that contain traced writes, so that apply can find their spans.
 #[derive(Debug, Default)]
 pub struct Entries {
-    /// By their payloads: the very bytes, which nothing else can have while they are kept here.
+    /// Identified by the address of their payload, which cannot be reused while it is held here.
     entries: Mutex<Vec<(Bytes, Weak<Writes>)>>,
-    /// How many there are, so that nobody takes the lock for nothing.
+    /// Length of `entries`, so that apply can skip the lock when there are none.
     count: AtomicUsize,
 }
 
 impl Entries {
-    /// The entry goes to Raft.
+    /// Starts the `commit` stage when the entry is proposed to Raft.
     pub fn committing(&self, payload: &Bytes, passage: &Passage) {
         let Some(writes) = &passage.0 else { return };
         enter(writes, "commit");
         let mut entries = self.entries.lock();
-        // Those that were given up are never applied.
+        // Remove abandoned proposals, which are never applied.
         entries.retain(|(_, writes)| writes.strong_count() > 0);
         entries.push((payload.clone(), Arc::downgrade(writes)));
         self.count.store(entries.len(), Ordering::Relaxed);
     }
 
-    /// The entry is committed and about to be applied.
+    /// Starts the `apply` stage of a committed entry.
     pub fn applying(&self, payload: &Bytes) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
@@ -236,12 +235,12 @@ fn stage(call: &Span, name: &str) -> Span {
 }
 
 fn belonging_to(caller: Context, span: Span) -> Span {
-    // Fails where no traces are exported: then there is nothing to belong to.
+    // This fails only if trace export is off, and then the parent does not matter.
     let _ = span.set_parent(caller);
     span
 }
 
-/// What the headers say of the caller's span.
+/// Extracts the caller's span context from the headers.
 fn caller(headers: &impl Headers) -> Option<Context> {
     let incoming = Incoming { traceparent: headers.value("traceparent")?, tracestate: headers.list("tracestate") };
     let context = TraceContextPropagator::new().extract_with_context(&Context::new(), &incoming);
@@ -252,7 +251,7 @@ pub(crate) fn is_ours(target: &str) -> bool {
     [TARGET, BEGINNING].contains(&target)
 }
 
-/// Chooses the traces that are begun here: a part of all calls, spread as if by chance.
+/// Samples new traces: selects a fixed fraction of calls, spread pseudo-randomly.
 #[derive(Debug)]
 pub(crate) struct Chooser {
     seen: AtomicU64,
@@ -265,7 +264,7 @@ impl Chooser {
     }
 
     pub(crate) fn takes_next(&self) -> bool {
-        // Fibonacci hashing: the fractions of multiples of the golden ratio lie evenly, and no two neighbours are near.
+        // Fibonacci hashing: multiples of the golden ratio are evenly distributed, and consecutive ones are far apart.
         const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
         let number = self.seen.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN_RATIO);
         (number as f64) < self.part * u64::MAX as f64
@@ -292,7 +291,7 @@ impl Extractor for Incoming<'_> {
     }
 
     fn keys(&self) -> Vec<&str> {
-        // Only asked for by formats whose names are not known before.
+        // Only propagators with dynamic header names call this.
         Vec::new()
     }
 }
@@ -301,7 +300,7 @@ struct Outgoing<'a, H>(&'a mut H);
 
 impl<H: Headers> Injector for Outgoing<'_, H> {
     fn set(&mut self, key: &str, value: String) {
-        // An empty `tracestate` says nothing.
+        // Omit an empty `tracestate` header.
         if !value.is_empty() {
             self.0.set(key, value);
         }

@@ -1,4 +1,4 @@
-//! A collector that takes connections and never answers holds up nobody.
+//! Tests that a collector which accepts connections but never answers blocks nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use http::HeaderMap;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 
-/// More than any queue of spans holds.
+/// Number of traced calls: enough to overflow any span queue.
 const CALLS: usize = 20_000;
-/// A single export that is waited for takes longer.
+/// Time limit of the test, shorter than the timeout of a single export.
 const SOON: Duration = Duration::from_secs(9);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hanging_collector_slows_nothing() {
-    // Never accepted: the system takes the connection all the same.
+    // The listener never calls `accept`, but the kernel still completes the connection.
     let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let collector = format!("http://{}", hanging.local_addr().unwrap());
     let variables = [

@@ -1,5 +1,5 @@
-//! Without a collector there are no spans, and a caller's context goes on as it came. Variables that platforms set for all
-//! programs change nothing.
+//! Tests that without a collector no spans are created and a caller's trace context is forwarded unchanged, even if
+//! other OpenTelemetry variables are set.
 
 use std::error::Error;
 

@@ -1,6 +1,6 @@
-//! A collector gets what is sent, and one trace holds a write from its caller to its receiver.
+//! Tests that a collector receives the exports, and that one trace covers a write from its sender to its receiver.
 //!
-//! A process has one log, so this file is one test.
+//! Logging can be started only once per process, so this file has a single test.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,12 +98,12 @@ fn settings(collector: String) -> Settings {
     Settings::from_variables("conclave-dev", &variables)
 }
 
-/// What a caller sends whose trace is kept, or not.
+/// Returns a caller's trace headers. `flags` says if the trace is sampled.
 fn caller(flags: &str) -> BTreeMap<String, String> {
     BTreeMap::from([("traceparent".to_owned(), format!("00-{TRACE}-{CLIENT}-{flags}"))])
 }
 
-/// A write on its way through gateway and host to a receiver.
+/// Simulates the spans of a write that passes through a gateway and a host to a receiver.
 async fn write(client: &BTreeMap<String, String>) {
     let edge = trace::edge_call(SEND, client);
     let mut onward = HeaderMap::new();
@@ -167,7 +167,7 @@ async fn a_collector_gets_one_trace_of_a_write_and_the_figures_of_each_source() 
     check_metrics(&sink.metrics.lock());
 }
 
-/// Each span, with the one that it lies in.
+/// Checks the trace's spans and the parent of each.
 fn check_trace(spans: &[Span]) {
     let ours: Vec<&Span> = spans.iter().filter(|span| hex(&span.trace_id) == TRACE).collect();
     // Only the host notes the room.

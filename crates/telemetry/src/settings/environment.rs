@@ -1,7 +1,7 @@
-//! What the variables of OpenTelemetry mean here.
+//! Reads the telemetry settings from OpenTelemetry's environment variables.
 //!
-//! Platforms set them for all their programs, so none of them stops a start: what is not understood counts as not set, as
-//! OpenTelemetry's specification asks for.
+//! Platforms set these variables for all their programs, so an invalid value never prevents startup. It counts as
+//! unset, as OpenTelemetry's specification requires.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use percent_encoding::percent_decode_str;
 use super::variables::{Rule, Variables};
 use super::{Collector, Identity, LogFormat, Settings};
 
-/// Traces that begin here and are kept, when nobody says how many. Enough to see what is slow; a client that wants a trace
-/// of its own sends a sampled `traceparent` and gets it whatever this says.
+/// Default sampling ratio for traces that begin here, enough to see what is slow. A client that sends a sampled
+/// `traceparent` always gets its trace.
 const SAMPLED: f64 = 0.01;
 const METRIC_INTERVAL: Duration = Duration::from_secs(60);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +22,8 @@ const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 const SAMPLER_ARGUMENT: &str = "OTEL_TRACES_SAMPLER_ARG";
 
 impl Settings {
-    /// What the variables say of a service. Nothing is exported unless one of them names a collector.
+    /// Builds a service's settings from environment variables. Nothing is exported unless one of them names a
+    /// collector.
     pub fn from_variables(service: &str, environment: &[(String, String)]) -> Settings {
         let mut collectors = Variables::new(environment);
         let traces = collector(&mut collectors, "TRACES");
@@ -32,7 +33,7 @@ impl Settings {
         let sampled = sampled(&mut common);
         let metric_interval = common.parsed("OTEL_METRIC_EXPORT_INTERVAL", duration).unwrap_or(METRIC_INTERVAL);
         let mut ignored = collectors.ignored;
-        // Where nothing is exported, they have no effect.
+        // Warn about the common variables only if something is exported, since otherwise they have no effect.
         if traces.is_some() || metrics.is_some() {
             ignored.extend(common.ignored);
         }
@@ -49,18 +50,18 @@ impl Settings {
     }
 }
 
-/// Where a signal goes, `TRACES` or `METRICS`. Its own variables count before those of all signals.
+/// Returns the collector for `signal` (`TRACES` or `METRICS`). Signal-specific variables override the general ones.
 fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
     let names =
         |option: &str| [format!("OTEL_EXPORTER_OTLP_{signal}_{option}"), format!("OTEL_EXPORTER_OTLP_{option}")];
-    // The other variables have no effect without one, so they are not read.
+    // Without an endpoint the other variables have no effect, so they are not read.
     let endpoint = names("ENDPOINT").into_iter().find(|name| variables.get(name).is_some())?;
     let disabled = variables.parsed("OTEL_SDK_DISABLED", boolean).unwrap_or(false);
     if disabled || !variables.parsed(&format!("OTEL_{signal}_EXPORTER"), sends_otlp).unwrap_or(true) {
         return None;
     }
     let insecure = variables.first_parsed(&names("INSECURE"), boolean).unwrap_or(false);
-    // Not the endpoint of all signals instead: the operator wants this one elsewhere.
+    // If this signal's endpoint is invalid, do not fall back to the general one: the operator wants it sent elsewhere.
     let address = variables.parsed(&endpoint, |text| address(text, insecure))?;
     variables.first_parsed(&names("PROTOCOL"), protocol);
     Some(Collector {
@@ -111,16 +112,16 @@ fn identity(variables: &mut Variables<'_>, service: &str) -> Identity {
     }
 }
 
-/// A name that no other process has at the same time.
+/// Returns a unique name for this process: host name and process id.
 fn this_process() -> String {
     format!("{}-{}", rustix::system::uname().nodename().to_string_lossy(), std::process::id())
 }
 
-/// How many of the traces that begin here are kept.
+/// The sampling policy for traces that begin here.
 enum Sampler {
-    /// This part.
+    /// Samples this fixed fraction.
     Fixed(f64),
-    /// The part that the argument says.
+    /// Samples the fraction given in `OTEL_TRACES_SAMPLER_ARG`.
     Ratio,
 }
 
@@ -129,18 +130,19 @@ fn sampled(variables: &mut Variables<'_>) -> f64 {
     let without_argument = match variables.parsed(SAMPLER, sampler) {
         Some(Sampler::Fixed(part)) => return part,
         Some(Sampler::Ratio) => 1.0,
-        // To a sampler that is not known, the argument means something else.
+        // Ignore the argument of an unknown sampler, since it may not be a ratio.
         None if is_set => return SAMPLED,
         None => SAMPLED,
     };
     match variables.get(SAMPLER_ARGUMENT) {
-        // An operator who gives an argument does not want all traces.
+        // If the argument is invalid, use the default ratio: an operator who sets one does not want all traces.
         Some(_) => variables.parsed(SAMPLER_ARGUMENT, ratio).unwrap_or(SAMPLED),
         None => without_argument,
     }
 }
 
-/// What a caller keeps is always kept, so each sampler means the same with and without `parentbased_`.
+/// Parses a sampler name. The caller's sampling decision always applies, so the prefix `parentbased_` makes no
+/// difference.
 fn sampler(text: &str) -> Result<Sampler, Rule> {
     let name = text.to_ascii_lowercase();
     match name.strip_prefix("parentbased_").unwrap_or(&name) {
@@ -155,7 +157,7 @@ fn ratio(text: &str) -> Result<f64, Rule> {
     text.parse::<f64>().ok().filter(|part| (0.0..=1.0).contains(part)).ok_or("a number from 0 to 1")
 }
 
-/// True if OTLP is among the exporters of a list. Prometheus finds its page without a variable.
+/// True if the list of exporters includes OTLP. The Prometheus page is served regardless of this variable.
 fn sends_otlp(text: &str) -> Result<bool, Rule> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_ascii_lowercase()).collect();
     let are_known = names.iter().all(|name| ["otlp", "none", "prometheus"].contains(&name.as_str()));
@@ -169,7 +171,7 @@ fn sends_otlp(text: &str) -> Result<bool, Rule> {
 fn address(text: &str, insecure: bool) -> Result<Uri, Rule> {
     const RULE: Rule = "http://host:port of a collector that takes OTLP over gRPC, usually port 4317; where the way to it \
                         must be encrypted, run one beside this process";
-    // Without a scheme the way is encrypted, unless a variable says otherwise.
+    // An address without a scheme means TLS, unless the `INSECURE` variable is set.
     let scheme = if insecure && !text.contains("://") { "http://" } else { "" };
     let address = format!("{scheme}{text}").parse::<Uri>().map_err(|_| RULE)?;
     match (address.scheme_str(), address.host()) {
@@ -186,7 +188,7 @@ fn boolean(text: &str) -> Result<bool, Rule> {
     text.to_ascii_lowercase().parse().map_err(|_| "true or false")
 }
 
-/// Milliseconds, or a number with a unit as people type it: `60s`.
+/// Parses a duration: milliseconds, or a number with a unit such as `60s`.
 fn duration(text: &str) -> Result<Duration, Rule> {
     const RULE: Rule = "milliseconds from 1 to 86400000, or a number with ms, s, m or h behind it";
     const UNITS: [(&str, f64); 4] = [("ms", 1.0), ("s", 1e3), ("m", 6e4), ("h", 3.6e6)];
@@ -196,7 +198,7 @@ fn duration(text: &str) -> Result<Duration, Rule> {
     if (1.0..=8.64e7).contains(&ms) { Ok(Duration::from_millis(ms as u64)) } else { Err(RULE) }
 }
 
-/// `key=value`, with what would part them percent-encoded.
+/// Parses a percent-encoded `key=value` pair.
 fn pair(text: &str) -> Option<(String, String)> {
     let plain = |text: &str| percent_decode_str(text.trim()).decode_utf8().ok().map(|text| text.into_owned());
     let (key, value) = text.split_once('=')?;

@@ -1,11 +1,11 @@
-//! Environment variables that are read leniently: a value that is not understood counts as not set, and is noted.
+//! Reads environment variables leniently: an invalid value counts as unset, and is recorded for a warning.
 
 use std::fmt;
 
-/// What a value must be, in words that follow "must be".
+/// Description of the valid values, worded to follow "must be".
 pub type Rule = &'static str;
 
-/// A value that counts as not set.
+/// An environment variable whose invalid value was ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IgnoredVariable {
     name: String,
@@ -43,18 +43,18 @@ impl<'a> Variables<'a> {
         parse(value).inspect_err(|rule| self.ignore(name, value, rule)).ok()
     }
 
-    /// The first value of several variables that is understood.
+    /// Returns the first valid value among several variables.
     pub fn first_parsed<T>(&mut self, names: &[String], parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
         names.iter().find_map(|name| self.parsed(name, &parse))
     }
 
-    /// The parts of a list with commas between them.
+    /// Splits a variable's value at commas.
     pub fn list(&self, name: &str) -> Vec<&'a str> {
         let parts = self.get(name).unwrap_or_default().split(',').map(str::trim);
         parts.filter(|part| !part.is_empty()).collect()
     }
 
-    /// Notes a value that is not understood.
+    /// Records an invalid value, for a later warning.
     pub fn ignore(&mut self, name: &str, value: &str, rule: Rule) {
         let ignored = IgnoredVariable { name: name.to_owned(), value: value.to_owned(), rule };
         // Traces and metrics share variables, which are read for each.

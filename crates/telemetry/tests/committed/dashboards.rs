@@ -1,4 +1,4 @@
-//! Dashboards ask only for what the registry has.
+//! Tests that dashboards query only metrics and labels that the registry defines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -7,9 +7,9 @@ use conclave_telemetry::metric::Kind;
 use conclave_telemetry::metrics;
 use serde_json::Value;
 
-/// Labels that Prometheus adds, and the one of a histogram's buckets.
+/// Labels that Prometheus adds, and the bucket label of histograms.
 const ADDED: [&str; 3] = ["instance", "job", "le"];
-/// What stands before a list of labels in brackets.
+/// PromQL keywords that are followed by a list of labels in parentheses.
 const GROUPINGS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 const OPERATORS: [&str; 4] = ["and", "or", "unless", "bool"];
 
@@ -53,7 +53,7 @@ impl Named {
         let mut named = Named::default();
         let mut rest = query;
         let mut last_word = "";
-        // Inside of `{…}` or of the brackets behind a grouping, words are labels.
+        // Words are labels inside `{…}` and inside the parentheses after a grouping keyword.
         let mut in_labels = false;
         while let Some(first) = rest.chars().next() {
             let length = match first {
@@ -74,7 +74,7 @@ impl Named {
                 '(' if GROUPINGS.contains(&last_word) => in_labels = true,
                 '}' | ')' => in_labels = false,
                 letter if letter.is_ascii_alphabetic() || letter == '_' => {
-                    // A function, or one before its grouping: `sum by (…) (…)`.
+                    // A function name is followed by `(`, or by a grouping as in `sum by (…) (…)`.
                     let next = after.trim_start();
                     let groups =
                         |word: &&str| next.strip_prefix(word).is_some_and(|rest| rest.trim_start().starts_with('('));
@@ -126,7 +126,7 @@ fn every_query_uses_the_registry() {
                 let mut known: BTreeSet<&str> = ADDED.into();
                 for metric in &metrics {
                     known.extend(series.get(metric).unwrap_or_else(|| panic!("{title} asks for {metric}")));
-                    // Shards of two clusters have the same numbers.
+                    // Shard numbers repeat across clusters.
                     let of_one_cluster = |rest: &str| rest.starts_with(r#"{job=~"$job""#);
                     assert!(query.split(metric).skip(1).all(of_one_cluster), "{title} adds up clusters: {query}");
                 }

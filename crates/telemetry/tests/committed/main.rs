@@ -1,4 +1,4 @@
-//! What is committed beside the registry agrees with it.
+//! Tests that the committed dashboards and documentation match the metrics registry.
 
 mod dashboards;
 mod reference;

@@ -1,4 +1,4 @@
-//! The table in `docs/telemetry.md` is the registry's.
+//! Tests that the table in `docs/telemetry.md` matches the metrics registry.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -32,7 +32,7 @@ fn row(metric: &Metric) -> String {
 
 #[test]
 fn the_reference_matches_the_registry() {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read the path at run time: with a shared target folder, another checkout may have compiled this test.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../docs/telemetry.md");
     let committed = std::fs::read_to_string(&path).unwrap();

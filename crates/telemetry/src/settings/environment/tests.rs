@@ -2,7 +2,7 @@ use super::*;
 
 const COLLECTOR: (&str, &str) = ("EXPORTER_OTLP_ENDPOINT", "http://all:4317");
 
-/// Of variables without `OTEL_`.
+/// Builds settings from variables whose names are given without the `OTEL_` prefix.
 fn settings(variables: &[(&str, &str)]) -> Settings {
     let variables: Vec<_> = variables.iter().map(|(name, value)| (format!("OTEL_{name}"), (*value).into())).collect();
     Settings::from_variables("conclave-host", &variables)
@@ -94,7 +94,7 @@ fn times_are_milliseconds_or_have_a_unit() {
     for (text, ms) in [("60000", 60_000), ("60s", 60_000), ("1.5 s", 1_500), ("1m", 60_000), ("2h", 7_200_000)] {
         assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
     }
-    // As Helm writes a large number.
+    // Helm renders large numbers in this notation.
     assert_eq!(duration("3e+06"), Ok(Duration::from_secs(3_000)));
     for text in ["0", "-1", "25h", "soon", "s", "NaN", "inf"] {
         assert!(duration(text).is_err(), "{text}");
