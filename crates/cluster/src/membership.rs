@@ -123,7 +123,7 @@ async fn take_steps(group: &Group, table: &TableWatch) -> Reconciled {
                 group.remove_learners(strays).await
             }
             Step::Add(replica, address) => {
-                tracing::info!(group = group.id().0, replica = replica.0, address = address.address, "adding a learner");
+                tracing::info!(group = group.id().0, replica = replica.0, address = address.address, "adding learner");
                 group.add_learner(replica, address).await
             }
             Step::Vote(voters) => {
