@@ -1,83 +1,90 @@
-# What can be set. A name that is not here is refused (values.schema.json).
+# All values of the chart. Unknown keys are rejected (values.schema.json).
 
 global:
-  # A registry in front of image.repository, also for charts beside this one.
+  # Registry prefixed to image.repository. As a global value, it is shared with sibling charts.
   imageRegistry: ""
 
 image:
   repository: conclave
-  # Default the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # Such as sha256:0123…, in place of the tag.
+  # Image digest, such as sha256:0123…, used instead of the tag.
   digest: ""
   pullPolicy: IfNotPresent
-  # Names of secrets, such as [registry].
+  # Names of image pull secrets, such as [registry].
   pullSecrets: []
 
-# Of every object and pod; volume claims have their own. Changing them restarts the pods, one after the other.
+# Labels and annotations for every object and pod; volume claims have their own. Changing them restarts the pods one at
+# a time.
 commonLabels: {}
 commonAnnotations: {}
 
-# In place of the chart's name in the names of what is made, or of the whole of it. Hosts know each other by their names:
-# both are fixed once the cluster exists.
+# nameOverride replaces the chart's name in the names of created objects; fullnameOverride replaces the whole name.
+# Hosts address each other by name, so neither can change once the cluster exists.
 nameOverride: ""
 fullnameOverride: ""
 
-# The secret that the nodes of the cluster show each other, 16 to 1024 bytes. It cannot change once the cluster exists.
+# Shared secret with which the nodes authenticate each other, 16 to 1024 bytes. It cannot change once the cluster
+# exists.
 clusterToken:
-  # A secret that is there already. Use one where something other than helm applies the manifests.
+  # Name of an existing Secret. Use this if a tool other than helm applies the manifests.
   existingSecret: ""
-  # Its key.
+  # Key of the token in the Secret.
   key: token
-  # The token itself, for a secret that the chart makes. Without either, one is drawn at the installation and kept.
+  # The token, for a Secret that the chart creates. If neither value nor existingSecret is set, a random token is
+  # generated at installation and kept.
   value: ""
 
-# Options of the binary by its own names, as deploy/conclave.toml explains them, such as `election_max_ms: 1500`. What is
-# not given has the binary's default.
+# Options of the conclave binary, named as in deploy/conclave.toml, such as `election_max_ms: 1500`. Options that are
+# not set keep the binary's default.
 config:
-  # For all hosts. `shards` and `project` count at the birth of the cluster only.
+  # Cluster-wide options. `shards` and `project` take effect only when the cluster is first created.
   cluster: {}
-  # For each host.
+  # Options for each host.
   host: {}
-  # For each gateway.
+  # Options for each gateway.
   gateway: {}
 
-# They hold the rooms: a StatefulSet with a volume for each.
+# Hosts store the rooms. They run as a StatefulSet with one volume per host.
 hosts:
-  # Fixed once the cluster exists, 1 to 64: its shards are laid on the hosts that found it. Three survive the loss of one, two
-  # of none; one alone is for trying things out.
+  # Number of hosts, 1 to 64. It cannot change once the cluster exists, because shards are placed on the initial hosts.
+  # Three hosts tolerate one host failure and two tolerate none; a single host is for trying Conclave out.
   count: 3
   storage:
-    # Of each host. To grow it later takes a few commands, see docs/kubernetes.md.
+    # Volume size of each host. Growing it later takes a few commands, see docs/kubernetes.md.
     size: 10Gi
-    # Default the Kubernetes cluster's own. Fixed once the cluster exists.
+    # Defaults to the Kubernetes cluster's default storage class. It cannot change once the Conclave cluster exists.
     className: ""
-    # ReadWriteOncePod: a new pod gets the volume only once the old one is gone, if the driver of the volumes can do it. Fixed
-    # once the cluster exists.
+    # With ReadWriteOncePod, a new pod gets the volume only after the old pod is gone, if the volume driver supports
+    # that mode. The access mode cannot change once the cluster exists.
     accessMode: ReadWriteOnce
-    # Of the volume claims: backup tools select them by these. Fixed once the cluster exists.
+    # Labels and annotations of the volume claims, by which backup tools select them. They cannot change once the
+    # cluster exists.
     labels: {}
     annotations: {}
-  # A label of the pod that says in which zone it runs; empty for none. From Kubernetes 1.35 on, pods have
-  # `topology.kubernetes.io/zone`. It matters from four hosts on: replicas of a shard are spread over zones.
+  # Pod label that names the pod's zone; empty for none. From Kubernetes 1.35 on, pods have
+  # `topology.kubernetes.io/zone`. The label matters with four or more hosts: the replicas of a shard are spread over
+  # zones.
   zoneLabel: ""
-  # What the scheduler does when hosts would lie unevenly on nodes, or in zones. On fewer nodes than hosts some share one.
+  # Scheduler action when hosts cannot be spread evenly over nodes or zones. With fewer nodes than hosts, some hosts
+  # share a node.
   spread:
     nodes: DoNotSchedule
     zones: ScheduleAnyway
-    # Honor: the host of a drained node moves to another node, also to one that has a host, and stays there. Ignore: it waits
-    # until its node is back or deleted. Then every node that nodeSelector allows must be free to take a host.
+    # With Honor, the host of a drained node moves to another node, even one that already runs a host, and stays there.
+    # With Ignore, the host waits until its node is back or deleted; every node that nodeSelector allows must then be
+    # able to run a host.
     nodeTaintsPolicy: Honor
   # Hosts with a lower ordinal keep the old version during an upgrade; 0 upgrades all.
   upgradeFrom: 0
-  # How long a host must have been ready, with all its replicas caught up, before an upgrade stops the next one. The others
-  # find a host at its new address once their DNS cache expires, after 30 s in most clusters.
+  # Time a host must be ready, with all its replicas caught up, before an upgrade stops the next host. Other hosts find
+  # a restarted host at its new address once their DNS cache expires, after 30 s in most clusters.
   minReadySeconds: 60
-  # A host that stops hands its leaderships over first, for at most 20 s, and then closes its store.
+  # A stopping host first transfers its Raft leaderships, for at most 20 s, and then closes its store.
   terminationGracePeriodSeconds: 120
-  # How long a host may take to open its store and read its log.
+  # Maximum time for a starting host to open its store and read its log.
   startWithinSeconds: 600
-  # Memory is for a cache of 192 MiB with the write buffers in it, the rooms in use, and what the system keeps of files.
+  # Memory is used for a 192 MiB cache (which includes the write buffers), the active rooms and the OS page cache.
   resources:
     requests:
       cpu: 500m
@@ -95,39 +102,41 @@ hosts:
   extraEnvFrom: []
   extraVolumes: []
   extraVolumeMounts: []
-  # Containers that run before, and beside, the one of the chart.
+  # Extra containers that run before (initContainers) or beside (sidecars) the chart's container.
   initContainers: []
   sidecars: []
 
-# What clients connect to: a Deployment without state.
+# Clients connect to gateways, which run as a stateless Deployment.
 gateways:
-  # Of their image; default image.tag. An upgrade keeps them at the old one until all hosts have the new one.
+  # Tag and digest of the gateways' image; the tag defaults to image.tag. During an upgrade, use them to keep the
+  # gateways on the old image until all hosts run the new one.
   tag: ""
   digest: ""
-  # Any number, at any time. Not used with autoscaling.
+  # Number of gateways; it can be changed at any time. Ignored when autoscaling is enabled.
   count: 2
   autoscaling:
     enabled: false
     min: 2
     max: 10
-    # Of the requested CPU, in percent.
+    # Target CPU utilization, in percent of the requested CPU.
     targetCpu: 70
   service:
     type: ClusterIP
-    # The same listener behind both ports: `grpc` tells proxies to speak HTTP/2 to it, `http` is for browsers and editors.
+    # Both ports lead to the same listener. `grpc` makes proxies use HTTP/2 to the gateway; `http` is for browsers and
+    # editors.
     grpcPort: 7080
     httpPort: 80
-    # Some Gateways let WebSockets through only where this is `kubernetes.io/ws`.
+    # Some Gateway API implementations allow WebSockets only if this is `kubernetes.io/ws`.
     httpAppProtocol: http
-    # For the types NodePort and LoadBalancer. 0 and empty leave the choice to Kubernetes.
+    # For NodePort and LoadBalancer services. With 0 or an empty string, Kubernetes chooses.
     grpcNodePort: 0
     httpNodePort: 0
     externalTrafficPolicy: ""
-    # For the type LoadBalancer.
+    # For LoadBalancer services only.
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
     annotations: {}
-  # Clients still arrive for so long after a pod was told to stop.
+  # Time for which a gateway still accepts new clients after its pod is asked to stop.
   drainSeconds: 10
   resources:
     requests:
@@ -146,57 +155,60 @@ gateways:
   extraEnvFrom: []
   extraVolumes: []
   extraVolumeMounts: []
-  # Containers that run before, and beside, the one of the chart.
+  # Extra containers that run before (initContainers) or beside (sidecars) the chart's container.
   initContainers: []
   sidecars: []
 
-# Conclave speaks no TLS yet: clients get it from what stands before the gateways, nodes from a mesh if at all.
+# Conclave does not support TLS yet. Terminate client TLS in front of the gateways; TLS between nodes needs a service
+# mesh.
 ingress:
   enabled: false
   className: ""
-  # `http` for browsers and editors; `grpc` for other clients. An Ingress has one way to speak to what is behind it.
+  # Use `http` for browsers and editors, `grpc` for other clients. An Ingress uses only one protocol to its backend.
   port: http
   host: ""
-  # More names, on the same certificate.
+  # Additional host names that use the same certificate.
   extraHosts: []
-  # Prefixes of the paths that are let through.
+  # Path prefixes that the Ingress forwards.
   paths: [/]
-  # A secret with the certificate.
+  # Name of the Secret that holds the TLS certificate.
   tlsSecret: ""
-  # What your controller needs to be told. ingress-nginx cuts streams after 1 MiB or 60 quiet seconds without these:
-  #   nginx.ingress.kubernetes.io/backend-protocol: GRPC      # with `port: grpc` alone
+  # Annotations for your ingress controller. Without the following, ingress-nginx closes streams after 1 MiB or 60 idle
+  # seconds:
+  #   nginx.ingress.kubernetes.io/backend-protocol: GRPC      # only with `port: grpc`
   #   nginx.ingress.kubernetes.io/proxy-body-size: "0"
   #   nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
   #   nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
   annotations: {}
 
-# For the Gateway API: sends gRPC to the one port and the rest to the other.
+# Route for the Gateway API: sends gRPC requests to the gRPC port and all other requests to the HTTP port.
 httpRoute:
   enabled: false
-  # As the API has them, such as [{name: public, namespace: edge}].
+  # Parent references in the Gateway API's format, such as [{name: public, namespace: edge}].
   parentRefs: []
   hostnames: []
-  # 0s is for none. Streams last for hours, and Envoy would cut them after 15 s. Set it to null for a Gateway API before 1.2,
-  # which has no timeouts.
+  # 0s disables the timeout. Streams last for hours, and Envoy would close them after 15 s. Set `timeouts` to null for
+  # Gateway API versions before 1.2, which have no timeouts.
   timeouts:
     request: 0s
   annotations: {}
 
-# Lets only pods of this release reach hosts, whose port speaks without TLS.
+# Allows only pods of this release to reach the hosts, because the hosts' port has no TLS.
 networkPolicy:
   enabled: true
-  # Who else may, for its page /metrics, as NetworkPolicy has peers. It is the same port that nodes talk on.
+  # Additional NetworkPolicy peers that may reach the hosts to scrape /metrics. Node-to-node traffic uses the same port.
   metricsFrom: []
 
-# For the Prometheus Operator and for Grafana. Prometheus reaches hosts only if networkPolicy.metricsFrom lets it.
+# Resources for the Prometheus Operator and Grafana. Prometheus can reach hosts only if networkPolicy.metricsFrom allows
+# it.
 monitoring:
-  # Has Prometheus scrape hosts, and gateways where config.gateway.metrics is true.
+  # Makes Prometheus scrape the hosts, and also the gateways if config.gateway.metrics is true.
   podMonitor:
     enabled: false
     interval: 30s
-    # Those by which your Prometheus selects its monitors, such as `release: prometheus`.
+    # Labels by which your Prometheus selects its monitors, such as `release: prometheus`.
     labels: {}
-  # Alerts on what the podMonitor scrapes.
+  # Alerting rules on the metrics that the podMonitor scrapes.
   prometheusRule:
     enabled: false
     labels: {}
@@ -208,12 +220,13 @@ monitoring:
     annotations: {}
 
 serviceAccount:
-  # Nothing here talks to Kubernetes; without one of its own, pods have the namespace's, and none gets its token.
+  # Conclave does not call the Kubernetes API. Without a service account of their own, pods use the namespace's default
+  # account. No pod mounts the account's token.
   create: false
   name: ""
   annotations: {}
 
-# OpenShift chooses the ids itself: set runAsUser, runAsGroup and fsGroup to null there.
+# OpenShift assigns user and group ids itself: on OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
