@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes Go code of the published protos, and builds the program.
+# Generates Go code from the public protos and builds the program.
 set -eu
 export GOBIN="$PWD/bin"
-# What `go.mod` names as tools: the two plugins of protoc.
+# The tools listed in `go.mod` are the two protoc plugins.
 go install tool
-# The protos name no Go package, so each file is told its own.
+# The protos declare no Go package, so an option sets the package of each file.
 packages=Mgoogle/rpc/status.proto=google.golang.org/genproto/googleapis/rpc/status
 for file in $(cd ../../../proto && ls conclave/v1/*.proto); do
     packages="$packages,M$file=first-steps/conclavev1"

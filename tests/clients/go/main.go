@@ -1,4 +1,4 @@
-// First steps with Conclave: a room, a queue, messages, a document, and work that goes on when a host is lost.
+// Example Conclave client: uses a room, a queue, messages and a document, and keeps working when a host fails.
 //
 //	sh fetch.sh && sh build.sh
 //	export CONCLAVE_ADDRESS=… CONCLAVE_TOKEN=…      # as `cargo xtask dev` prints them
@@ -23,17 +23,17 @@ import (
 )
 
 const (
-	// What is sent at once, and how long to wait before the next.
+	// Number of items per batch, and the pause between batches.
 	batch = 10
 	pace  = 100 * time.Millisecond
-	// Far above the pause that the loss of a host makes.
+	// Overall timeout, much longer than the pause that a host failure causes.
 	doneWithin = 2 * time.Minute
-	// An update as Yjs makes it when somebody writes this line into the text "text".
+	// The Yjs update that inserts this line into the shared text named "text".
 	update = "\x01\x01\x01\x00\x04\x01\x04text\x10hello, document\n\x00"
 )
 
-// Told is the line at the end. The numbers are those of items whose sending and whose receipt the cluster has
-// acknowledged, and of messages that were posted and followed.
+// Told is the JSON line printed at the end. It lists the numbers of the items acknowledged as sent and as received, and
+// of the messages posted and read back.
 type Told struct {
 	Item     string `json:"item"`
 	Document string `json:"document"`
@@ -56,7 +56,7 @@ func main() {
 	fmt.Println(string(must(json.Marshal(told))))
 }
 
-// must ends the program if something was refused.
+// must exits the program if err is not nil.
 func must[T any](value T, err error) T {
 	if err != nil {
 		log.Fatal(err)
@@ -66,15 +66,15 @@ func must[T any](value T, err error) T {
 
 func makeRoom(connection *grpc.ClientConn, room string) {
 	rooms := pb.NewRoomServiceClient(connection)
-	// A write with a request id may be repeated: it happens once.
+	// A write with a request id is safe to retry: the cluster applies it only once.
 	_, err := ask(rooms.CreateRoom, &pb.CreateRoomRequest{Name: room, RequestId: rand.Text()})
-	// An earlier run may have made it.
+	// An earlier run may have created the room.
 	if err != nil && status.Code(err) != codes.AlreadyExists {
 		log.Fatal(err)
 	}
 }
 
-// useQueue sends an item, receives it under a lease, and acknowledges it. Without that it would come again.
+// useQueue sends an item, receives it under a lease, and acknowledges it so that it is not redelivered.
 func useQueue(connection *grpc.ClientConn, room string) string {
 	queues, queue := pb.NewQueueServiceClient(connection), room+"/queues/greetings"
 	items := []*pb.NewItem{{Body: []byte("hello, queue")}}
@@ -86,12 +86,12 @@ func useQueue(connection *grpc.ClientConn, room string) string {
 	return string(delivery.Body)
 }
 
-// editDocument writes into a text and reads what the cluster holds then.
+// editDocument edits a shared text and reads the resulting text from the cluster.
 func editDocument(connection *grpc.ClientConn, room string) string {
 	documents, name := pb.NewDocumentServiceClient(connection), room+"/documents/notes"
-	// A program that holds the document itself pushes updates.
+	// A client with its own copy of the document pushes Yjs updates.
 	must(ask(documents.PushUpdate, &pb.PushUpdateRequest{Name: name, Update: []byte(update), RequestId: rand.Text()}))
-	// One that does not lets the cluster make them.
+	// A client without a copy sends text edits, and the cluster turns them into updates.
 	edits := []*pb.TextEdit{{Insert: "hello from Go\n"}}
 	must(ask(documents.EditText, &pb.EditTextRequest{Name: name, Root: "text", Edits: edits, RequestId: rand.Text()}))
 	described := must(ask(documents.DescribeDocument, &pb.DescribeDocumentRequest{Name: name}))
@@ -102,8 +102,7 @@ func editDocument(connection *grpc.ClientConn, room string) string {
 	return document.Text
 }
 
-// work brings numbered items through a queue over a session, and posts messages beside it. What is lost meanwhile makes
-// a pause.
+// work sends numbered items through a queue over a session and posts messages. A failure only pauses the work.
 func work(connection *grpc.ClientConn, room string, count int, told *Told) {
 	queue, messages := room+"/queues/work", pb.NewMessagingServiceClient(connection)
 	session := openSession(connection, room)
@@ -135,12 +134,12 @@ func work(connection *grpc.ClientConn, room string, count int, told *Told) {
 		for event := range session.Follow(queue) {
 			delivery := event.GetDelivery()
 			if delivery == nil {
-				// An event of another kind.
+				// Skip events that are not deliveries.
 				continue
 			}
 			done := &pb.AckDeliveriesRequest{Parent: queue, Deliveries: []*pb.DeliveryId{delivery.Id}}
 			answer := must(reply(session.Send(&pb.ClientFrame{Body: &pb.ClientFrame_AckDeliveries{AckDeliveries: done}})))
-			// After a loss a delivery may come again. Only one acknowledgement of an item counts.
+			// After a failure an item may be delivered again. Only one acknowledgement per item succeeds.
 			if answer.GetAckDeliveries().Results[0] == pb.AckDeliveriesResponse_RESULT_ACKED {
 				told.Received = append(told.Received, must(strconv.Atoi(string(delivery.Body))))
 			}

@@ -1,8 +1,8 @@
 package main
 
-// How a client survives the loss of a connection, a host or a gateway: the rule of docs/resume.md, by hand.
+// Recovers from the loss of a connection, a host or a gateway: a hand-written implementation of docs/resume.md.
 //
-// ask repeats a call, follow takes a stream of events up again, and a Session does both for many requests at once, in
+// ask retries a call, and follow resumes an event stream. A Session does both for many concurrent requests and keeps
 // their order.
 
 import (
@@ -25,22 +25,23 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// What a call ends with when something was lost on the way. Any other code is a refusal: trying again does not help.
+// Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 var lost = []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Internal, codes.Unknown}
 
 const (
-	// The gateway itself looks for a new leader for ten seconds.
+	// Call timeout: longer than the ten seconds that the gateway spends looking for a new leader.
 	answeredWithin = 12 * time.Second
 	giveUpAfter    = 30 * time.Second
 	pingAfter      = 15 * time.Second
 	silentFor      = 45 * time.Second
-	// More frames than a session may have without a reply.
+	// Capacity of the outgoing channel: more than the maximum number of unanswered frames in a session.
 	framesInLine = 2048
-	// More events than a consumer of a queue gets before it acknowledges some. A full line would hold back replies too.
+	// Capacity of an event channel: more than a queue consumer receives without acknowledging. A full channel would also
+	// block replies.
 	eventsInLine = 1024
 )
 
-// patience counts the attempts since the cluster was last heard of.
+// patience is the backoff state for the retries since the cluster last responded.
 type patience struct {
 	pause time.Duration
 	until time.Time
@@ -56,18 +57,18 @@ func (p *patience) restart() {
 	p.pause, p.until = 50*time.Millisecond, time.Now().Add(giveUpAfter)
 }
 
-// wait waits before the next attempt, or returns the error if there is no use in repeating.
+// wait sleeps before the next attempt. It returns the error if it is not transient or the retry deadline has passed.
 func (p *patience) wait(err error) error {
 	if !slices.Contains(lost, status.Code(err)) || time.Now().After(p.until) {
 		return err
 	}
-	// Spread, because others were lost at the same time.
+	// Add jitter, because other clients were disconnected at the same time.
 	time.Sleep(time.Duration(float64(p.pause) * (0.5 + rand.Float64())))
 	p.pause = min(2*p.pause, time.Second)
 	return nil
 }
 
-// token goes with every call.
+// token is the bearer token sent with every call.
 type token string
 
 func (t token) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
@@ -77,9 +78,9 @@ func (t token) GetRequestMetadata(context.Context, ...string) (map[string]string
 func (token) RequireTransportSecurity() bool { return false }
 
 func connect(address, participant string) (*grpc.ClientConn, error) {
-	// gRPC makes a lost connection again by itself, but lets up to two minutes pass between its attempts.
+	// gRPC reconnects automatically, but by default waits up to two minutes between attempts.
 	pauses := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
-	// A gateway whose machine is gone closes no connection. Pings show it.
+	// If a gateway's machine fails, its connections stay open. Keepalive pings detect the failure.
 	pings := keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
 	return grpc.NewClient(
 		strings.TrimPrefix(address, "http://"),
@@ -90,7 +91,7 @@ func connect(address, participant string) (*grpc.ClientConn, error) {
 	)
 }
 
-// ask calls until there is an answer. By its request id the cluster knows a write again and does it once.
+// ask retries a call until it is answered. The cluster deduplicates retried writes by their request id.
 func ask[Request, Answer any](
 	method func(context.Context, Request, ...grpc.CallOption) (Answer, error), request Request,
 ) (Answer, error) {
@@ -108,7 +109,7 @@ func ask[Request, Answer any](
 	}
 }
 
-// follow hands out the messages of a room after a revision, each once and in order.
+// follow yields the messages of a room after a revision, each once and in order.
 func follow(messages pb.MessagingServiceClient, room string, after uint64) iter.Seq2[*pb.Event, error] {
 	return func(yield func(*pb.Event, error) bool) {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -137,22 +138,22 @@ func follow(messages pb.MessagingServiceClient, room string, after uint64) iter.
 	}
 }
 
-// Session sends durable frames in their order and follows resources, over as many streams as it takes.
+// Session sends durable frames in order and subscribes to resources, reconnecting when a stream fails.
 type Session struct {
 	sessions pb.SessionServiceClient
 	room     string
-	// Gets the one error that ends it: the session was refused, or could not be taken up again.
+	// Receives the error that ends the session: the session was rejected or could not be resumed.
 	ended chan error
 
 	mutex       sync.Mutex
 	resumeToken []byte
-	// The last sequence that a frame got, and the last that was put on a stream.
+	// Last sequence number assigned to a frame, and last sequence number written to a stream.
 	sequence, sent uint64
 	// Frames without a reply, by sequence.
 	unanswered []waiting
-	// What is followed; the first has the number 1.
+	// Subscriptions, numbered from 1.
 	subscriptions []subscription
-	// Frames for the present stream; nil while there is none.
+	// Outgoing frames of the current stream; nil while disconnected.
 	outgoing chan *pb.ClientFrame
 	streams  int
 }
@@ -173,7 +174,7 @@ func openSession(connection *grpc.ClientConn, room string) *Session {
 	return session
 }
 
-// Send sends a durable frame; its reply comes out of the channel.
+// Send sends a durable frame and returns a channel that receives the reply.
 func (s *Session) Send(frame *pb.ClientFrame) <-chan *pb.ServerFrame {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -185,7 +186,7 @@ func (s *Session) Send(frame *pb.ClientFrame) <-chan *pb.ServerFrame {
 	return reply
 }
 
-// Follow begins to follow a resource; its events come out of the channel.
+// Follow subscribes to a resource and returns a channel of its events.
 func (s *Session) Follow(resource string) <-chan *pb.Event {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -196,7 +197,7 @@ func (s *Session) Follow(resource string) <-chan *pb.Event {
 }
 
 func (s *Session) subscribe(number int, followed subscription) {
-	// A copy, because the revision in it moves on while the frame is on its way.
+	// Copy the request, because its revision may advance while the frame is being sent.
 	request := &pb.Subscribe{Resource: followed.request.Resource, AfterRevision: followed.request.AfterRevision}
 	s.put(&pb.ClientFrame{Subscription: uint64(number), Body: &pb.ClientFrame_Subscribe{Subscribe: request}})
 }
@@ -206,7 +207,7 @@ func (s *Session) put(frame *pb.ClientFrame) {
 		return
 	}
 	s.sent = max(s.sent, frame.Sequence)
-	// All frames before the first one without a reply have theirs. Once told, the cluster forgets these replies.
+	// Acknowledge all replies before the first unanswered frame, so that the cluster can discard them.
 	acknowledged := s.sequence
 	if len(s.unanswered) > 0 {
 		acknowledged = s.unanswered[0].frame.Sequence - 1
@@ -241,11 +242,11 @@ func (s *Session) serve(ctx context.Context, cancel context.CancelFunc, patience
 	silence := time.AfterFunc(silentFor, cancel)
 	defer silence.Stop()
 	if err := stream.Send(&pb.ClientFrame{Body: &pb.ClientFrame_Hello{Hello: s.hello()}}); err != nil {
-		// What went wrong is told by reading.
+		// Recv returns the actual error of the stream.
 		_, err = stream.Recv()
 		return err
 	}
-	// Nothing else is sent before the new token is here: frames of this stream make the older one void.
+	// Wait for the new resume token first: any further frame on this stream invalidates the old token.
 	welcome, err := stream.Recv()
 	if err != nil {
 		return err
@@ -273,7 +274,7 @@ func (s *Session) hello() *pb.Hello {
 	return &pb.Hello{Room: s.room, ResumeToken: s.resumeToken, SentSequence: s.sent, Unanswered: unanswered}
 }
 
-// begin tells a new stream what the one before it knew.
+// begin resends the subscriptions and unanswered frames on a new stream.
 func (s *Session) begin(welcome *pb.ServerFrame, outgoing chan *pb.ClientFrame) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -311,7 +312,7 @@ func (s *Session) take(frame *pb.ServerFrame) error {
 	return nil
 }
 
-// write sends frames as they come. When none does, a ping: its answer shows that the other side is still there.
+// write sends outgoing frames, or a ping when idle. The reply to the ping shows that the server is still alive.
 func write(ctx context.Context, stream pb.SessionService_ConnectClient, outgoing <-chan *pb.ClientFrame) {
 	for {
 		frame := &pb.ClientFrame{Body: &pb.ClientFrame_Ping{Ping: &pb.Ping{}}}
@@ -322,7 +323,7 @@ func write(ctx context.Context, stream pb.SessionService_ConnectClient, outgoing
 		case <-time.After(pingAfter):
 		}
 		if stream.Send(frame) != nil {
-			// The reader is told why.
+			// The goroutine that reads the stream gets the error from Recv.
 			return
 		}
 	}

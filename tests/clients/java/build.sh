@@ -1,4 +1,4 @@
 #!/bin/sh
-# Makes Java classes of the published protos, and builds the program.
+# Generates Java classes from the public protos and builds the program.
 set -eu
 mvn --batch-mode --quiet package

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Gets the libraries, and the tools that Maven works with. Needs a JDK (Debian: default-jdk-headless).
+# Downloads the libraries and Maven's build tools. Needs a JDK (Debian: default-jdk-headless).
 set -eu
 javac -version
-# protoc comes only when it is needed.
+# Maven downloads protoc only when a build step needs it.
 mvn --batch-mode --quiet generate-sources dependency:go-offline

@@ -1,4 +1,4 @@
-// First steps with Conclave: a room, a queue, messages, a document, and work that goes on when a host is lost.
+// Example Conclave client: uses a room, a queue, messages and a document, and keeps working when a host fails.
 //
 //     sh fetch.sh
 //     export CONCLAVE_ADDRESS=… CONCLAVE_TOKEN=…      # as `cargo xtask dev` prints them
@@ -10,23 +10,23 @@ import { status } from "@grpc/grpc-js";
 import * as Y from "yjs";
 import { Cluster, Session } from "./resume.mjs";
 
-// What is sent at once, and how many milliseconds to wait before the next.
+// Number of items per batch, and the pause between batches in milliseconds.
 const BATCH = 10;
 const PACE = 100;
-// Milliseconds; far above the pause that the loss of a host makes.
+// Overall timeout in milliseconds, much longer than the pause that a host failure causes.
 const DONE_WITHIN = 120_000;
 
 async function makeRoom(cluster, room) {
   try {
-    // A write with a request id may be repeated: it happens once.
+    // A write with a request id is safe to retry: the cluster applies it only once.
     await cluster.ask(cluster.rooms, "createRoom", { name: room, requestId: randomUUID() });
   } catch (error) {
-    // An earlier run made it.
+    // An earlier run may have created the room.
     if (error.code !== status.ALREADY_EXISTS) throw error;
   }
 }
 
-/** Sends an item, receives it under a lease, and acknowledges it. Without that it would come again. */
+/** Sends an item, receives it under a lease, and acknowledges it so that it is not redelivered. */
 async function useQueue(cluster, room) {
   const parent = `${room}/queues/greetings`;
   const items = [{ body: Buffer.from("hello, queue") }];
@@ -37,17 +37,17 @@ async function useQueue(cluster, room) {
   return deliveries[0].body.toString();
 }
 
-/** Opens a document, adds a line to its text, and reads what the cluster holds then. */
+/** Opens a document, appends a line to its text, and reads the resulting text from the cluster. */
 async function editDocument(cluster, room) {
   const name = `${room}/documents/notes`;
   const document = new Y.Doc();
   const text = document.getText("text");
   const parts = [];
   for await (const element of cluster.documents.openDocument({ name }, cluster.metadata)) {
-    // All that there was has come. Others' edits would follow now.
+    // All existing content has arrived. Live edits by other clients would follow.
     if (element.live) break;
     for (const { documentUpdate } of element.eventBatch?.events ?? []) {
-      // Other events tell where people are in the document, or are of a kind that came later.
+      // Skip other events: cursor positions, or event kinds added after this client was written.
       if (!documentUpdate) continue;
       // A large update comes in parts.
       parts.push(documentUpdate.update);
@@ -62,11 +62,11 @@ async function editDocument(cluster, room) {
   return JSON.parse(described.json).text;
 }
 
-/** Numbered items through a queue over a session, and messages beside it. What is lost meanwhile makes a pause. */
+/** Sends numbered items through a queue over a session and posts messages. A failure only pauses the work. */
 async function work(cluster, room, count) {
   const parent = `${room}/queues/work`;
   const session = new Session(cluster, room);
-  // Numbers of items whose sending and whose receipt the cluster has acknowledged; of messages posted and followed.
+  // Numbers of the items acknowledged as sent and as received, and of the messages posted and read back.
   const told = { sent: [], received: [], posted: [], followed: [] };
 
   const post = (body) => {
@@ -90,7 +90,7 @@ async function work(cluster, room, count) {
     for await (const { delivery } of session.follow(parent)) {
       if (!delivery) continue;
       const { results } = await session.send({ ackDeliveries: { parent, deliveries: [delivery.id] } });
-      // After a loss a delivery may come again. Only one acknowledgement of an item counts.
+      // After a failure an item may be delivered again. Only one acknowledgement per item succeeds.
       if (results[0] === "RESULT_ACKED") told.received.push(Number(delivery.body));
       if (told.received.length === count) return;
     }
@@ -116,5 +116,5 @@ const name = `rooms/${room}`;
 await makeRoom(cluster, name);
 const told = { item: await useQueue(cluster, name), document: await editDocument(cluster, name) };
 console.log(JSON.stringify({ ...told, ...(await work(cluster, name, Number(count))) }));
-// The session would go on.
+// Exit explicitly, because the open session would keep the process running.
 process.exit();

@@ -1,7 +1,7 @@
-// How a client survives the loss of a connection, a host or a gateway: the rule of docs/resume.md, by hand.
+// Recovers from the loss of a connection, a host or a gateway: a hand-written implementation of docs/resume.md.
 //
-// `Cluster.ask` repeats a call, `Cluster.follow` takes a stream of events up again, and a `Session` does both for many
-// requests at once, in their order.
+// `Cluster.ask` retries a call, and `Cluster.follow` resumes an event stream. A `Session` does both for many concurrent
+// requests and keeps their order.
 
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,15 +15,15 @@ const files = SERVICES.map((service) => `conclave/v1/${service}_service.proto`);
 const options = { includeDirs: [PROTOS], longs: Number, enums: String, defaults: true, oneofs: true };
 const { v1 } = loadPackageDefinition(loadSync(files, options)).conclave;
 
-// What a call ends with when something was lost on the way. Any other code is a refusal: trying again does not help.
+// Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 const LOST = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED, status.INTERNAL, status.UNKNOWN];
-// Milliseconds. The gateway itself looks for a new leader for ten seconds.
+// Timeouts in milliseconds. The gateway itself spends up to ten seconds looking for a new leader.
 const ANSWERED_WITHIN = 12_000;
 const GIVE_UP_AFTER = 30_000;
 const PING_EVERY = 15_000;
 const SILENT_FOR = 45_000;
 
-/** Attempts since the cluster was last heard of. */
+/** Backoff state for the retries since the cluster last responded. */
 class Patience {
   constructor() {
     this.restart();
@@ -34,10 +34,10 @@ class Patience {
     this.until = Date.now() + GIVE_UP_AFTER;
   }
 
-  /** Waits before the next attempt, or throws what there is no use in repeating. */
+  /** Waits before the next attempt. Throws the error if it is not transient or the retry deadline has passed. */
   async wait(error) {
     if (!LOST.includes(error.code) || Date.now() > this.until) throw error;
-    // Spread, because others were lost at the same time.
+    // Add jitter, because other clients were disconnected at the same time.
     await sleep(this.pause * (0.5 + Math.random()));
     this.pause = Math.min(this.pause * 2, 1_000);
   }
@@ -47,10 +47,10 @@ class Patience {
 export class Cluster {
   constructor(address, token) {
     const options = {
-      // gRPC makes a lost connection again by itself, but lets up to two minutes pass between its attempts.
+      // gRPC reconnects automatically, but by default waits up to two minutes between attempts.
       "grpc.initial_reconnect_backoff_ms": 100,
       "grpc.max_reconnect_backoff_ms": 1_000,
-      // A gateway whose machine is gone closes no connection. Pings show it.
+      // If a gateway's machine fails, its connections stay open. Keepalive pings detect the failure.
       "grpc.keepalive_time_ms": 10_000,
       "grpc.keepalive_timeout_ms": 5_000,
     };
@@ -64,7 +64,7 @@ export class Cluster {
     this.metadata.set("authorization", `Bearer ${token}`);
   }
 
-  /** Calls until there is an answer. By its `requestId` the cluster knows a write again and does it once. */
+  /** Retries a call until it is answered. The cluster deduplicates retried writes by their `requestId`. */
   async ask(service, method, request) {
     const patience = new Patience();
     for (;;) {
@@ -79,7 +79,7 @@ export class Cluster {
     }
   }
 
-  /** Events after `request.afterRevision`, each once and in order. */
+  /** Yields the events after `request.afterRevision`, each once and in order. */
   async *follow(service, method, request) {
     const patience = new Patience();
     let afterRevision = request.afterRevision;
@@ -97,24 +97,24 @@ export class Cluster {
   }
 }
 
-/** Sends durable frames in their order and follows resources, over as many streams as it takes. */
+/** Sends durable frames in order and subscribes to resources, reconnecting when a stream fails. */
 export class Session {
   resumeToken = Buffer.alloc(0);
-  /** The last sequence that a frame got, and the last that was put on a stream. */
+  /** Last sequence number assigned to a frame, and last sequence number written to a stream. */
   sequence = 0;
   sent = 0;
-  /** By sequence: frames without a reply, and who waits for it. */
+  /** Frames that have no reply yet, each with its waiting caller, by sequence number. */
   unanswered = new Map();
-  /** By number: what is followed and from where on, and who listens. */
+  /** Subscriptions by number: the resource, the revision to resume from, and the queue of received events. */
   subscriptions = new Map();
-  /** The present stream, once it is welcomed. */
+  /** The current stream, set once its welcome frame has arrived. */
   stream = null;
   streams = 0;
 
   constructor(cluster, room) {
     this.cluster = cluster;
     this.room = room;
-    /** Ends only with an error: the session was refused, or could not be taken up again. */
+    /** Completes only with an error: the session was rejected or could not be resumed. */
     this.running = this.run();
   }
 
@@ -128,7 +128,7 @@ export class Session {
     });
   }
 
-  /** Events of a resource. */
+  /** Subscribes to a resource and returns its events. */
   follow(resource) {
     const subscription = this.subscriptions.size + 1;
     const frame = { subscription, subscribe: { resource, afterRevision: 0 } };
@@ -141,7 +141,7 @@ export class Session {
   put(frame) {
     if (!this.stream) return;
     this.sent = Math.max(this.sent, frame.sequence ?? 0);
-    // All frames before the first one without a reply have theirs. Once told, the cluster forgets these replies.
+    // Acknowledge all replies before the first unanswered frame, so that the cluster can discard them.
     const [first = this.sequence + 1] = this.unanswered.keys();
     this.stream.write({ ...frame, acknowledged: first - 1 });
   }
@@ -169,8 +169,8 @@ export class Session {
         patience.restart();
         continue;
       }
-      // The first frame is the welcome. Nothing else is sent before its token is here: frames of this stream make the
-      // older one void.
+      // The first frame is the welcome, with a new resume token. The client sends nothing else before that, because any
+      // further frame on this stream invalidates the old token.
       this.stream = stream;
       this.streams += 1;
       this.repeat();
@@ -183,7 +183,7 @@ export class Session {
     return { room: this.room, resumeToken: this.resumeToken, sentSequence: this.sent, unanswered: first <= this.sent };
   }
 
-  /** Tells a new stream what the one before it knew. */
+  /** Resends the subscriptions and unanswered frames on a new stream. */
   repeat() {
     for (const { frame } of this.subscriptions.values()) this.put(frame);
     for (const { frame } of this.unanswered.values()) this.put(frame);

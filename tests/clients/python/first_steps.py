@@ -1,4 +1,4 @@
-"""First steps with Conclave: a room, a queue, messages, a document, and work that goes on when a host is lost.
+"""Example Conclave client: uses a room, a queue, messages and a document, and keeps working when a host fails.
 
     sh fetch.sh && sh build.sh
     export CONCLAVE_ADDRESS=… CONCLAVE_TOKEN=…      # as `cargo xtask dev` prints them
@@ -31,14 +31,14 @@ from pycrdt import Doc, Text
 
 from resume import Cluster, Session
 
-# What is sent at once, and how long to wait before the next.
+# Number of items per batch, and the pause between batches.
 BATCH, PACE_SECONDS = 10, 0.1
-# Far above the pause that the loss of a host makes.
+# Overall timeout, much longer than the pause that a host failure causes.
 DONE_WITHIN_SECONDS = 120
 
 
 def new_id():
-    """A write with a request id may be repeated: it happens once."""
+    """A write with a request id is safe to retry: the cluster applies it only once."""
     return str(uuid.uuid4())
 
 
@@ -47,13 +47,13 @@ async def make_room(cluster, room):
     try:
         await cluster.ask(rooms.CreateRoom, CreateRoomRequest(name=room, request_id=new_id()))
     except grpc.aio.AioRpcError as error:
-        # An earlier run made it.
+        # An earlier run may have created the room.
         if error.code() != grpc.StatusCode.ALREADY_EXISTS:
             raise
 
 
 async def use_queue(cluster, room):
-    """Sends an item, receives it under a lease, and acknowledges it. Without that it would come again."""
+    """Sends an item, receives it under a lease, and acknowledges it so that it is not redelivered."""
     queues, queue = QueueServiceStub(cluster.channel), f"{room}/queues/greetings"
     item = NewItem(body=b"hello, queue")
     await cluster.ask(queues.SendItems, SendItemsRequest(parent=queue, items=[item], request_id=new_id()))
@@ -65,17 +65,17 @@ async def use_queue(cluster, room):
 
 
 async def edit_document(cluster, room):
-    """Opens a document, adds a line to its text, and reads what the cluster holds then."""
+    """Opens a document, appends a line to its text, and reads the resulting text from the cluster."""
     documents, name = DocumentServiceStub(cluster.channel), f"{room}/documents/notes"
     document = Doc()
     text = document.get("text", type=Text)
     update = b""
     async for element in documents.OpenDocument(OpenDocumentRequest(name=name), metadata=cluster.metadata):
         if element.WhichOneof("body") == "live":
-            # All that there was has come. Others' edits would follow now.
+            # All existing content has arrived. Live edits by other clients would follow.
             break
         for event in element.event_batch.events:
-            # Other events tell where people are in the document, or are of a kind that came later.
+            # Skip other events: cursor positions, or event kinds added after this client was written.
             if not event.HasField("document_update"):
                 continue
             # A large update comes in parts.
@@ -92,15 +92,14 @@ async def edit_document(cluster, room):
 
 
 class Work:
-    """Numbered items through a queue over a session, and messages beside it. What is lost meanwhile makes a pause."""
+    """Sends numbered items through a queue over a session and posts messages. A failure only pauses the work."""
 
     def __init__(self, cluster, room, count):
         self.cluster, self.room, self.count = cluster, room, count
         self.queue = f"{room}/queues/work"
         self.session = Session(cluster, room)
         self.messages = MessagingServiceStub(cluster.channel)
-        # Numbers of items whose sending and whose receipt the cluster has acknowledged, and of messages that were
-        # posted and followed.
+        # Numbers of the items acknowledged as sent and as received, and of the messages posted and read back.
         self.sent, self.received, self.posted, self.followed = [], [], [], []
 
     async def send(self):
@@ -125,7 +124,7 @@ class Work:
             delivery = event.delivery
             done = AckDeliveriesRequest(parent=self.queue, deliveries=[delivery.id])
             answer = await self.session.send(ack_deliveries=done)
-            # After a loss a delivery may come again. Only one acknowledgement of an item counts.
+            # After a failure an item may be delivered again. Only one acknowledgement per item succeeds.
             if answer.results[0] == AckDeliveriesResponse.RESULT_ACKED:
                 self.received.append(int(delivery.body))
             if len(self.received) == self.count:
@@ -148,7 +147,7 @@ class Work:
             {work, self.session.running}, timeout=DONE_WITHIN_SECONDS, return_when=asyncio.FIRST_COMPLETED
         )
         for task in ended:
-            # Raises what went wrong.
+            # Raises the task's exception, if any.
             task.result()
 
 

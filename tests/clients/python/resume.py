@@ -1,7 +1,7 @@
-"""How a client survives the loss of a connection, a host or a gateway: the rule of docs/resume.md, by hand.
+"""Recovers from the loss of a connection, a host or a gateway: a hand-written implementation of docs/resume.md.
 
-`Cluster.ask` repeats a call, `Cluster.follow` takes a stream of events up again, and a `Session` does both for many
-requests at once, in their order.
+`Cluster.ask` retries a call, and `Cluster.follow` resumes an event stream. A `Session` does both for many concurrent
+requests and keeps their order.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from conclave.v1.session_pb2 import Hello, Ping, Subscribe
 from conclave.v1.session_service_pb2 import ClientFrame
 from conclave.v1.session_service_pb2_grpc import SessionServiceStub
 
-# What a call ends with when something was lost on the way. Any other code is a refusal: trying again does not help.
+# Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 LOST = {
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
@@ -21,7 +21,7 @@ LOST = {
     grpc.StatusCode.INTERNAL,
     grpc.StatusCode.UNKNOWN,
 }
-# Seconds. The gateway itself looks for a new leader for ten.
+# Timeouts in seconds. The gateway itself spends up to ten seconds looking for a new leader.
 ANSWERED_WITHIN = 12
 GIVE_UP_AFTER = 30
 PING_AFTER = 15
@@ -29,7 +29,7 @@ SILENT_FOR = 45
 
 
 class Patience:
-    """Attempts since the cluster was last heard of."""
+    """Backoff state for the retries since the cluster last responded."""
 
     def __init__(self):
         self.restart()
@@ -39,11 +39,11 @@ class Patience:
         self.until = time.monotonic() + GIVE_UP_AFTER
 
     async def wait(self, error):
-        """Waits before the next attempt, or raises what there is no use in repeating."""
+        """Waits before the next attempt. Raises the error if it is not transient or the retry deadline has passed."""
         is_lost = isinstance(error, OSError) or error.code() in LOST
         if not is_lost or time.monotonic() > self.until:
             raise error
-        # Spread, because others were lost at the same time.
+        # Add jitter, because other clients were disconnected at the same time.
         await asyncio.sleep(self.pause * random.uniform(0.5, 1.5))
         self.pause = min(self.pause * 2, 1)
 
@@ -53,12 +53,12 @@ class Cluster:
 
     def __init__(self, address, token):
         options = [
-            # gRPC makes a lost connection again by itself, but lets up to two minutes pass between its attempts, and
-            # gives each of them twenty seconds.
+            # gRPC reconnects automatically, but by default waits up to two minutes between attempts and allows each
+            # attempt twenty seconds.
             ("grpc.initial_reconnect_backoff_ms", 100),
             ("grpc.max_reconnect_backoff_ms", 1_000),
             ("grpc.min_reconnect_backoff_ms", 5_000),
-            # A gateway whose machine is gone closes no connection. Pings show it, also while nothing is sent.
+            # If a gateway's machine fails, its connections stay open. Keepalive pings detect that, even when idle.
             ("grpc.keepalive_time_ms", 10_000),
             ("grpc.keepalive_timeout_ms", 5_000),
             ("grpc.http2.max_pings_without_data", 0),
@@ -67,7 +67,7 @@ class Cluster:
         self.metadata = [("authorization", f"Bearer {token}")]
 
     async def ask(self, method, request):
-        """Calls until there is an answer. By its `request_id` the cluster knows a write again and does it once."""
+        """Retries a call until it is answered. The cluster deduplicates retried writes by their `request_id`."""
         patience = Patience()
         while True:
             try:
@@ -76,7 +76,7 @@ class Cluster:
                 await patience.wait(error)
 
     async def follow(self, method, request):
-        """Events after `request.after_revision`, each once and in order."""
+        """Yields the events after `request.after_revision`, each once and in order."""
         patience = Patience()
         while True:
             try:
@@ -90,26 +90,26 @@ class Cluster:
 
 
 class Session:
-    """Sends durable frames in their order and follows resources, over as many streams as it takes."""
+    """Sends durable frames in order and subscribes to resources, reconnecting when a stream fails."""
 
     def __init__(self, cluster, room):
         self.cluster = cluster
         self.room = room
         self.resume_token = b""
-        # The last sequence that a frame got, and the last that was put on a stream.
+        # Last sequence number assigned to a frame, and last sequence number written to a stream.
         self.sequence = self.sent = 0
-        # By sequence: frames without a reply, and who waits for it.
+        # Frames that have no reply yet, each with its waiting caller, by sequence number.
         self.unanswered = {}
-        # By number: what is followed and from where on, and who listens.
+        # Subscriptions by number: the resource, the revision to resume from, and the queue of received events.
         self.subscriptions = {}
-        # Frames for the present stream; none while there is no stream.
+        # Outgoing frames of the current stream; None while disconnected.
         self.outgoing = None
         self.streams = 0
-        # Ends only with an error: the session was refused, or could not be taken up again.
+        # Completes only with an error: the session was rejected or could not be resumed.
         self.running = asyncio.create_task(self.run())
 
     def send(self, **body):
-        """Sends a durable frame. What is returned can be awaited for the reply."""
+        """Sends a durable frame and returns a future for its reply."""
         self.sequence += 1
         frame = ClientFrame(sequence=self.sequence, **body)
         reply = asyncio.get_running_loop().create_future()
@@ -118,7 +118,7 @@ class Session:
         return reply
 
     async def follow(self, resource):
-        """Events of a resource."""
+        """Subscribes to a resource and returns its events."""
         number, events = len(self.subscriptions) + 1, asyncio.Queue()
         subscribe = Subscribe(resource=resource)
         self.subscriptions[number] = (subscribe, events)
@@ -130,7 +130,7 @@ class Session:
         if self.outgoing is None:
             return
         self.sent = max(self.sent, frame.sequence)
-        # All frames before the first one without a reply have theirs. Once told, the cluster forgets these replies.
+        # Acknowledge all replies before the first unanswered frame, so that the cluster can discard them.
         frame.acknowledged = min(self.unanswered, default=self.sequence + 1) - 1
         self.outgoing.put_nowait(frame)
 
@@ -141,7 +141,7 @@ class Session:
             stream = SessionServiceStub(self.cluster.channel).Connect(frames(outgoing), metadata=self.cluster.metadata)
             try:
                 outgoing.put_nowait(ClientFrame(hello=self.hello()))
-                # Nothing else is sent before the new token is here: frames of this stream make the older one void.
+                # Wait for the new resume token first: any further frame on this stream invalidates the old token.
                 self.take(await read(stream, ANSWERED_WITHIN))
                 self.outgoing = outgoing
                 self.streams += 1
@@ -161,7 +161,7 @@ class Session:
         )
 
     def repeat(self):
-        """Tells a new stream what the one before it knew."""
+        """Resends the subscriptions and unanswered frames on a new stream."""
         for number, (subscribe, _) in self.subscriptions.items():
             self.put(ClientFrame(subscription=number, subscribe=subscribe))
         for frame, _ in self.unanswered.values():
@@ -194,7 +194,7 @@ async def read(stream, seconds):
 
 
 async def frames(outgoing):
-    """Frames as they come. When none does, a ping: its answer shows that the other side is still there."""
+    """Yields outgoing frames, or a ping when idle. The reply to the ping shows that the server is still alive."""
     while True:
         try:
             yield await asyncio.wait_for(outgoing.get(), PING_AFTER)

@@ -15,11 +15,11 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * A connection to a gateway, with a token. `ask` repeats a call and `follow` takes a stream of events up again when
- * something was lost, by the rule of docs/resume.md.
+ * A connection to a gateway, with a token. After a transient failure, `ask` retries a call and `follow` resumes an
+ * event stream, as docs/resume.md describes.
  */
 final class Cluster {
-  /** The gateway itself looks for a new leader for ten seconds. */
+  /** Call timeout: longer than the ten seconds that the gateway spends looking for a new leader. */
   private static final int ANSWERED_WITHIN_SECONDS = 12;
 
   final ManagedChannel channel;
@@ -30,7 +30,7 @@ final class Cluster {
     channel =
         ManagedChannelBuilder.forTarget(address.replace("http://", ""))
             .usePlaintext()
-            // A gateway whose machine is gone closes no connection. Pings show it.
+            // If a gateway's machine fails, its connections stay open. Keepalive pings detect the failure.
             .keepAliveTime(10, SECONDS)
             .keepAliveTimeout(5, SECONDS)
             .intercept(MetadataUtils.newAttachHeadersInterceptor(metadata))
@@ -53,7 +53,7 @@ final class Cluster {
     return DocumentServiceGrpc.newBlockingStub(channel).withDeadlineAfter(ANSWERED_WITHIN_SECONDS, SECONDS);
   }
 
-  /** Calls until there is an answer. By its request id the cluster knows a write again and does it once. */
+  /** Retries a call until it is answered. The cluster deduplicates retried writes by their request id. */
   <A> A ask(Supplier<A> call) {
     Patience patience = new Patience(channel);
     while (true) {
@@ -65,7 +65,7 @@ final class Cluster {
     }
   }
 
-  /** Hands out the messages of a room after a revision, each once and in order, for as long as more are wanted. */
+  /** Passes a room's messages after a revision to `wantsMore`, each once and in order, until it returns false. */
   void follow(String room, long afterRevision, Predicate<Event> wantsMore) {
     Patience patience = new Patience(channel);
     long after = afterRevision;

@@ -28,7 +28,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeoutException;
 
 /**
- * First steps with Conclave: a room, a queue, messages, a document, and work that goes on when a host is lost.
+ * Example Conclave client: uses a room, a queue, messages and a document, and keeps working when a host fails.
  *
  * <pre>
  * sh fetch.sh
@@ -38,20 +38,20 @@ import java.util.concurrent.TimeoutException;
  * </pre>
  */
 public final class FirstSteps {
-  /** What is sent at once, and how long to wait before the next. */
+  /** Number of items per batch, and the pause between batches. */
   private static final int BATCH = 10;
   private static final int PACE_MILLIS = 100;
-  /** Far above the pause that the loss of a host makes. */
+  /** Overall timeout, much longer than the pause that a host failure causes. */
   private static final int DONE_WITHIN_SECONDS = 120;
-  /** An update as Yjs makes it when somebody writes this line into the text "text". */
+  /** The Yjs update that inserts this line into the shared text named "text". */
   private static final String UPDATE = "\1\1\1\0\4\1\4text\20hello, document\n\0";
 
   private final Cluster cluster;
   private final String room;
   private final int count;
 
-  // What the line at the end tells: numbers of items whose sending and whose receipt the cluster has acknowledged, and
-  // of messages that were posted and followed.
+  // Results printed at the end: the numbers of the items acknowledged as sent and as received, and of the messages
+  // posted and read back.
   private final List<Integer> sent = new ArrayList<>();
   private final List<Integer> received = new ArrayList<>();
   private final List<Integer> posted = new ArrayList<>();
@@ -83,11 +83,11 @@ public final class FirstSteps {
     Told told =
         new Told(item, document, steps.sent, steps.received, steps.posted, steps.followed, streams);
     System.out.println(new Gson().toJson(told));
-    // The session would go on.
+    // Exit explicitly, because the open session would keep the process running.
     System.exit(0);
   }
 
-  /** A write with a request id may be repeated: it happens once. */
+  /** A write with a request id is safe to retry: the cluster applies it only once. */
   private static String newId() {
     return UUID.randomUUID().toString();
   }
@@ -97,14 +97,14 @@ public final class FirstSteps {
     try {
       cluster.ask(() -> cluster.rooms().createRoom(request));
     } catch (StatusRuntimeException error) {
-      // An earlier run made it.
+      // An earlier run may have created the room.
       if (error.getStatus().getCode() != Status.Code.ALREADY_EXISTS) {
         throw error;
       }
     }
   }
 
-  /** Sends an item, receives it under a lease, and acknowledges it. Without that it would come again. */
+  /** Sends an item, receives it under a lease, and acknowledges it so that it is not redelivered. */
   private String useQueue() {
     String queue = room + "/queues/greetings";
     var item = NewItem.newBuilder().setBody(ByteString.copyFromUtf8("hello, queue"));
@@ -122,14 +122,14 @@ public final class FirstSteps {
     return delivery.getBody().toStringUtf8();
   }
 
-  /** Writes into a text and reads what the cluster holds then. */
+  /** Edits a shared text and reads the resulting text from the cluster. */
   private String editDocument() {
     String name = room + "/documents/notes";
-    // A program that holds the document itself pushes updates.
+    // A client with its own copy of the document pushes Yjs updates.
     var update = ByteString.copyFromUtf8(UPDATE);
     var push = PushUpdateRequest.newBuilder().setName(name).setUpdate(update).setRequestId(newId()).build();
     cluster.ask(() -> cluster.documents().pushUpdate(push));
-    // One that does not lets the cluster make them.
+    // A client without a copy sends text edits, and the cluster turns them into updates.
     var line = TextEdit.newBuilder().setInsert("hello from Java\n");
     var edit = EditTextRequest.newBuilder().setName(name).setRoot("text").addEdits(line).setRequestId(newId()).build();
     cluster.ask(() -> cluster.documents().editText(edit));
@@ -139,8 +139,8 @@ public final class FirstSteps {
   }
 
   /**
-   * Brings numbered items through a queue over a session, and posts messages beside it. What is lost meanwhile makes a
-   * pause. Returns how many streams the session took.
+   * Sends numbered items through a queue over a session and posts messages. A failure only pauses the work. Returns the
+   * number of streams that the session used.
    */
   private int work() throws Exception {
     Session session = new Session(cluster, room);
@@ -198,13 +198,13 @@ public final class FirstSteps {
       try {
         var event = events.take();
         if (!event.hasDelivery()) {
-          // An event of another kind.
+          // Skip events that are not deliveries.
           continue;
         }
         var delivery = event.getDelivery();
         var done = AckDeliveriesRequest.newBuilder().setParent(queue).addDeliveries(delivery.getId());
         var answer = session.send(ClientFrame.newBuilder().setAckDeliveries(done)).join().getAckDeliveries();
-        // After a loss a delivery may come again. Only one acknowledgement of an item counts.
+        // After a failure an item may be delivered again. Only one acknowledgement per item succeeds.
         if (answer.getResults(0) == AckDeliveriesResponse.Result.RESULT_ACKED) {
           received.add(Integer.valueOf(delivery.getBody().toStringUtf8()));
         }

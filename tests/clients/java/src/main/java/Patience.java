@@ -6,9 +6,9 @@ import io.grpc.StatusRuntimeException;
 import java.util.EnumSet;
 import java.util.Set;
 
-/** Attempts since the cluster was last heard of. */
+/** Backoff state for the retries since the cluster last responded. */
 final class Patience {
-  /** What a call ends with when something was lost on the way. Any other code is a refusal that stays one. */
+  /** Status codes of transient failures. Any other code means the request was rejected, and retrying does not help. */
   private static final Set<Status.Code> LOST =
       EnumSet.of(
           Status.Code.UNAVAILABLE,
@@ -31,19 +31,19 @@ final class Patience {
     until = System.nanoTime() + SECONDS.toNanos(30);
   }
 
-  /** Waits before the next attempt, or throws what there is no use in repeating. */
+  /** Waits before the next attempt. Throws the error if it is not transient or the retry deadline has passed. */
   void await(StatusRuntimeException error) {
     if (!LOST.contains(error.getStatus().getCode()) || System.nanoTime() - until > 0) {
       throw error;
     }
     try {
-      // Spread, because others were lost at the same time.
+      // Add jitter, because other clients were disconnected at the same time.
       Thread.sleep((long) (pauseMillis * (0.5 + Math.random())));
     } catch (InterruptedException interrupted) {
       throw error;
     }
     pauseMillis = Math.min(2 * pauseMillis, 1_000);
-    // gRPC makes a lost connection again by itself, but lets up to two minutes pass between its attempts.
+    // gRPC reconnects automatically, but by default waits up to two minutes between attempts.
     channel.resetConnectBackoff();
   }
 }

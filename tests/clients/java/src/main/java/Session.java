@@ -21,12 +21,12 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Sends durable frames in their order and follows resources, over as many streams as it takes: the rule of
- * docs/resume.md, by hand.
+ * Sends durable frames in order and subscribes to resources, reconnecting when a stream fails. This is a hand-written
+ * implementation of docs/resume.md.
  */
 final class Session {
   private static final int PING_EVERY_SECONDS = 15;
-  /** So many pings without an answer, and the stream is lost. */
+  /** Number of unanswered pings after which the stream is considered lost. */
   private static final int SILENT_PINGS = 3;
 
   private record Waiting(ClientFrame frame, CompletableFuture<ServerFrame> reply) {}
@@ -44,18 +44,18 @@ final class Session {
   private final Cluster cluster;
   private final String room;
   private ByteString resumeToken = ByteString.EMPTY;
-  /** The last sequence that a frame got, and the last that was put on a stream. */
+  /** Last sequence number assigned to a frame, and last sequence number written to a stream. */
   private long sequence;
   private long sent;
-  /** By sequence: frames without a reply, and who waits for it. */
+  /** Frames that have no reply yet, each with its waiting caller, by sequence number. */
   private final TreeMap<Long, Waiting> unanswered = new TreeMap<>();
-  /** What is followed; the first has the number 1. */
+  /** Subscriptions, numbered from 1. */
   private final List<Subscription> subscriptions = new ArrayList<>();
-  /** The present stream, once it is welcomed. */
+  /** The current stream, set once its welcome frame has arrived. */
   private StreamObserver<ClientFrame> outgoing;
   private int streams;
 
-  /** Ends only with an error: the session was refused, or could not be taken up again. */
+  /** Completes only with an error: the session was rejected or could not be resumed. */
   final CompletableFuture<Void> running = new CompletableFuture<>();
 
   Session(Cluster cluster, String room) {
@@ -75,7 +75,7 @@ final class Session {
     return waiting.reply;
   }
 
-  /** Events of a resource. */
+  /** Subscribes to a resource and returns its events. */
   synchronized BlockingQueue<Event> follow(String resource) {
     Subscription subscription = new Subscription(resource);
     subscriptions.add(subscription);
@@ -99,7 +99,7 @@ final class Session {
       return;
     }
     sent = Math.max(sent, frame.getSequence());
-    // All frames before the first one without a reply have theirs. Once told, the cluster forgets these replies.
+    // Acknowledge all replies before the first unanswered frame, so that the cluster can discard them.
     long acknowledged = unanswered.isEmpty() ? sequence : unanswered.firstKey() - 1;
     outgoing.onNext(frame.toBuilder().setAcknowledged(acknowledged).build());
   }
@@ -112,7 +112,7 @@ final class Session {
         StatusRuntimeException lost = stream.untilEnd();
         synchronized (this) {
           outgoing = null;
-          // Of no effect on a stream that has ended by itself.
+          // Cancelling has no effect if the stream has already ended.
           stream.toCluster.onError(Status.CANCELLED.asException());
         }
         patience.await(lost);
@@ -156,7 +156,7 @@ final class Session {
     }
   }
 
-  /** Tells a new stream what the one before it knew. */
+  /** Resends the subscriptions and unanswered frames on a new stream. */
   private void repeat() {
     for (int number = 1; number <= subscriptions.size(); number++) {
       subscribe(number);
@@ -176,11 +176,11 @@ final class Session {
     Stream(Patience patience) {
       this.patience = patience;
       toCluster = SessionServiceGrpc.newStub(cluster.channel).connect(this);
-      // Nothing else is sent before the welcome is here: frames of this stream make the older token void.
+      // Send only the Hello until the welcome arrives: any further frame invalidates the old resume token.
       toCluster.onNext(ClientFrame.newBuilder().setHello(hello()).build());
     }
 
-    /** Pings while the stream lives: an answer shows that the other side is still there. */
+    /** Sends pings until the stream ends. A reply shows that the server is still alive. */
     StatusRuntimeException untilEnd() throws InterruptedException, ExecutionException {
       while (true) {
         try {
