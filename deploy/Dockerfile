@@ -1,5 +1,9 @@
-# The image of every role: `docker build --file deploy/Dockerfile --tag conclave:0.1.0 .` at the root of the repository.
-# It wants BuildKit, as docker has it since 23, and takes what cargo takes: RocksDB is C++, some twenty minutes on two cores.
+# One image for all roles. Build it from the repository root:
+#
+#     docker build --file deploy/Dockerfile --tag conclave:0.1.0 .
+#
+# Needs BuildKit (the default since Docker 23). Takes as long as the cargo build: about twenty minutes on two cores,
+# because of RocksDB's C++.
 ARG DEBIAN=bookworm
 
 FROM rust:1.95-${DEBIAN} AS build
@@ -8,15 +12,15 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-# The caches make a second build take as long as what was changed; they belong to the builder and are in no image.
+# With the cache mounts, a later build compiles only what changed. The caches stay in the builder, not in the image.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     cargo build --release --locked --package conclave-cli --bin conclave \
     && objcopy --strip-debug target/release/conclave /conclave
 
-# Has the one library that the binary wants beside glibc, libstdc++, because apt wants it too.
+# Besides glibc the binary needs only libstdc++, which this image includes because apt depends on it.
 FROM debian:${DEBIAN}-slim
-# A new volume there takes its owner from the image.
+# A new volume mounted at /data inherits this directory's owner.
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
 ARG VERSION=0.1.0
@@ -24,10 +28,10 @@ LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0"
-# By number, so that Kubernetes sees that it is not root.
+# A numeric id lets Kubernetes verify that the user is not root.
 USER 65532:65532
 ENV CONCLAVE_HOST_DATA=/data
-# Nodes, clients.
+# Port 7100 is for node-to-node traffic, 7080 for clients.
 EXPOSE 7100 7080
 ENTRYPOINT ["conclave"]
 CMD ["--help"]

@@ -1,9 +1,9 @@
-# Three hosts and a gateway on one machine, to try things out: README.md beside this file says how.
+# Runs three hosts and a gateway on one machine, for trying Conclave out. See README.md in this folder.
 name: conclave
 
 x-node: &node
   image: conclave:0.1.0
-  # Ends a process that is told to stop while it is still starting.
+  # With an init process, a stop signal also terminates a node that is still starting.
   init: true
   read_only: true
   cap_drop: [ALL]
@@ -16,10 +16,10 @@ x-cluster: &cluster
 x-host: &host
   <<: *node
   command: [host]
-  # It hands its leaderships over first.
+  # A stopping host needs time to transfer its Raft leaderships.
   stop_grace_period: 60s
   healthcheck:
-    # Good once the cluster exists and this host knows it.
+    # Healthy once the cluster has formed and this host knows that.
     test: [CMD, conclave, status]
     interval: 10s
     timeout: 15s
@@ -30,7 +30,7 @@ x-host-environment: &host-environment
   <<: *cluster
   CONCLAVE_CLUSTER_INITIAL_HOSTS: host-1:7100,host-2:7100,host-3:7100
   CONCLAVE_HOST_LISTEN: 0.0.0.0:7100
-  # Nobody but these containers is on their network.
+  # Running without TLS is acceptable because only these containers are on the network.
   CONCLAVE_HOST_INSECURE: "true"
 
 services:
@@ -69,7 +69,7 @@ services:
     # Reachable from this machine alone.
     ports: ["127.0.0.1:7080:7080"]
     healthcheck:
-      # Good when a read passes through it to the hosts.
+      # Healthy when a read through the gateway reaches the hosts.
       test: [CMD-SHELL, 'CONCLAVE_TOKEN="$$(conclave token create --name health --scope rooms.list --expires 1m)" conclave rooms list >/dev/null']
       interval: 10s
       timeout: 15s

@@ -1,17 +1,17 @@
 #!/bin/sh
-# Makes a release archive and a Debian package of a program that is built: sh build.sh PROGRAM TARGET FOLDER
-# TARGET is what the archive's name says of the machine. `cargo xtask package` builds the program first.
+# Creates a release archive and a Debian package from a built binary: sh build.sh PROGRAM TARGET FOLDER
+# TARGET is the platform name in the archive's file name. `cargo xtask package` builds the binary first.
 set -eu
 program=$1
 target=$2
 folder=$3
 here=$(cd "$(dirname "$0")" && pwd)
 version=$("$program" version | sed -n 's/^conclave //p')
-# Debian takes 1.0.0-rc.1 for later than 1.0.0, and 1.0.0~rc.1 for earlier.
+# Debian sorts 1.0.0-rc.1 after 1.0.0, but 1.0.0~rc.1 before it.
 debian_version=$(echo "$version" | sed 's/-/~/')
 architecture=$(dpkg --print-architecture)
 
-# Nothing half made comes into the folder.
+# Build in a temporary directory, so that the output folder never holds incomplete files.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
@@ -24,7 +24,7 @@ install -m 755 "$work/conclave" "$work/$archive"
 install -m 644 "$here/README.md" "$here/../../LICENSE" "$work/$archive"
 tar --create --gzip --file "$work/$archive.tar.gz" --directory "$work" --owner=0 --group=0 --sort=name "$archive"
 
-# The program may want any function of this machine's libraries, and none that is newer.
+# The package requires at least this machine's library versions, because the binary may use any of their functions.
 version_of() {
     dpkg-query --show --showformat '${Version}' "$1:$architecture" | sed 's/^[0-9]*://; s/-[^-]*$//'
 }
