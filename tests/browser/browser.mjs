@@ -1,9 +1,9 @@
-// Windows of Chromium with the page in them, driven by lines of JSON.
+// Opens the web page in Chromium windows and controls them through JSON lines.
 //
 //   node browser.mjs <chromium>
 //
-// A line on standard input is a command, `{"do": …}`, and is answered by one line, in order: `{"answer": …}`, or
-// `{"failed": …}`. When its input ends, so does the browser.
+// Each line on standard input is a command, `{"do": …}`. Each command gets one reply line, in order: `{"answer": …}` or
+// `{"failed": …}`. The browser exits when standard input closes.
 
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -12,21 +12,21 @@ import * as esbuild from 'esbuild'
 import { chromium } from 'playwright-core'
 
 const WITHIN_MS = 20_000
-/** Names are not looked up, so that nothing can come from anywhere but from an address on this machine. */
+/** Disables DNS resolution, so that the page can load resources only from this machine. */
 const ARGUMENTS = ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1', '--disable-gpu', '--disable-dev-shm-usage']
 
 const browser = await chromium.launch({ executablePath: process.argv.at(-1), args: ARGUMENTS })
 const windows = []
 const bundlings = []
-/** Where requests went, and what a developer would see in red or yellow. */
+/** Hosts that the page sent requests to, and the errors and warnings that the developer console would show. */
 const hosts = new Set()
 const complaints = []
 
-/** What a person sees in the page, in words. Runs there. */
+/** Returns the visible content of the page as text. Runs inside the browser. */
 const seen = () => {
   const at = (id) => document.getElementById(id)
   const texts = (selector, root = document) => Array.from(root.querySelectorAll(selector), (one) => one.innerText.trim())
-  // There is none before the room was entered.
+  // The editor has no shadow root until the user has entered the room.
   const editor = at('editor').shadowRoot ?? at('editor')
   const lines = Array.from(editor.querySelectorAll('.cm-line'), (line) => {
     const bare = line.cloneNode(true)
@@ -60,7 +60,7 @@ const paste = async (page, type, content) => {
   await page.keyboard.press('Control+V')
 }
 
-/** Picture of the window as a data URL of almost this many bytes: zeros follow the end of the PNG. */
+/** Returns a screenshot as a data URL of just under `bytes` bytes, padded with zeros after the PNG. */
 const picture = async (page, bytes) => {
   const type = 'data:image/png;base64,'
   const png = Buffer.alloc(Math.floor((bytes - type.length) / 4) * 3)
@@ -69,7 +69,7 @@ const picture = async (page, bytes) => {
 }
 
 const commands = {
-  // Bundles the program of a page, and serves both. Returns the address.
+  // Bundles a page's script, serves the page and the script, and returns the URL.
   serve: async ({ folder }) => {
     const bundling = await esbuild.context({
       entryPoints: [{ in: join(folder, 'editor.js'), out: 'page' }],
@@ -119,7 +119,7 @@ const commands = {
   },
   reload: ({ window }) => windows[window].reload(),
   close: ({ window }) => windows[window].close({ runBeforeUnload: true }),
-  // Windows side by side in one picture.
+  // Saves one screenshot that shows all windows side by side.
   picture: async ({ path }) => {
     const shots = await Promise.all(windows.map((page) => page.screenshot()))
     const sizes = windows.map((page) => page.viewportSize())

@@ -1,14 +1,15 @@
-// One editor of Yjs: a stock provider and a document, driven by lines of JSON.
+// A Yjs editor for tests: an unmodified provider and a document, controlled through JSON lines.
 //
 //   node editor.mjs <y-websocket|hocuspocus> <url> <document> <token> [--package NAME] [--root NAME] [--create false]
 //                   [--renewed TOKEN] [--token-takes MILLISECONDS] [--state FILE]
 //
-// --package is the release of the provider, as package.json names it. --renewed is the token that the page gets once the
-// first has ended. --token-takes is how long a page with Hocuspocus waits for each token.
-// --state is an update that the document holds before the editor connects.
+// --package selects the provider's version, by its name in package.json. --renewed is the token to use after the first
+// token expires. --token-takes is the delay before the Hocuspocus provider gets each token. --state is an update that
+// is applied to the document before the editor connects.
 //
-// A line on standard input is a command, `{"do": …}`, and is answered by one line, `{"answer": …}`, in order. What
-// happens by itself is told in lines of its own, `{"event": …}`. When its input ends, the editor is gone without a word.
+// Each line on standard input is a command, `{"do": …}`. Each command gets one reply line, `{"answer": …}`, in order.
+// Asynchronous events are printed as separate lines, `{"event": …}`. When standard input closes, the editor exits
+// without notifying the server.
 
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
@@ -31,16 +32,16 @@ const { values: options, positionals } = parseArgs({
   }
 })
 const [protocol, url, name, token] = positionals
-// Hocuspocus 2 takes no other implementation than the global one.
+// Hocuspocus 2 can use only the global WebSocket implementation.
 globalThis.WebSocket = WebSocket
 
-/** The close code for a token that is not good any more. */
+/** WebSocket close code for a token that is no longer valid. */
 const TOKEN_ENDED = 4401
 
 const doc = new Y.Doc()
 if (options.state !== undefined) Y.applyUpdate(doc, readFileSync(options.state))
 const text = doc.getText(options.root)
-// Each change is a step of its own.
+// Each change is a separate undo step.
 const steps = new Y.UndoManager(text, { captureTimeout: 0 })
 let connects = 0
 let isConnected = false
@@ -48,8 +49,8 @@ let isConnected = false
 const say = (line) => process.stdout.write(JSON.stringify(line) + '\n')
 const tell = (event, more = {}) => say({ event, ...more })
 
-// That there is something to read is told once and not again until it was looked at: who looks after each telling misses
-// nothing, and who does not is not flooded.
+// The `changed` event is sent once, and not again until the test has inspected the document. A test that inspects it
+// after each event misses no change, and other tests are not flooded with events.
 let isToldOfChange = false
 const changed = () => {
   if (!isToldOfChange) tell('changed')
@@ -57,7 +58,7 @@ const changed = () => {
 }
 
 const status = ({ status }) => {
-  // Hocuspocus says twice that it is connected: when the socket is open, and when something came.
+  // Hocuspocus reports `connected` twice: when the socket opens and when the first message arrives.
   if (status === 'connected' && !isConnected) connects += 1
   isConnected = status === 'connected'
   tell('status', { status })
@@ -67,7 +68,7 @@ const status = ({ status }) => {
 const yWebsocket = async () => {
   const { messageAuth, WebsocketProvider } = await import(options.package ?? 'y-websocket')
   const params = options.create === undefined ? { token } : { token, create: options.create }
-  // Other editors are other processes; nothing may pass by any other way than the server.
+  // Disable BroadcastChannel: updates must reach the other editors' processes only through the server.
   const given = { params, WebSocketPolyfill: WebSocket, disableBc: true, connect: false }
   const provider = new WebsocketProvider(url, name, doc, given)
   provider.on('status', status)
@@ -75,21 +76,21 @@ const yWebsocket = async () => {
     if (state) tell('synced')
     changed()
   })
-  // No close event: the editor closed the socket itself.
+  // A null event means that the editor closed the socket itself.
   provider.on('connection-close', (event) => {
     if (event !== null) tell('closed', { code: event.code, reason: event.reason })
     if (event?.code === TOKEN_ENDED && options.renewed !== undefined) renew(provider, params)
   })
-  // As the provider's own, which prints a warning instead.
+  // Replaces the provider's auth handler, which only prints a warning, with one that reports the denial.
   provider.messageHandlers[messageAuth] = (_encoder, decoder) =>
     readAuthMessage(decoder, doc, (_doc, reason) => tell('denied', { reason }))
   provider.connect()
   return { provider, isSynced: () => provider.synced, unsynced: () => null, socket: () => provider.ws }
 }
 
-/** What a page does when its token has ended: sets the new one, and connects if the provider does not. */
+/** Handles an expired token as a web page would: sets the new token, and reconnects if the provider does not. */
 const renew = (provider, params) => {
-  // 1 and 2 keep the address that they were made with.
+  // y-websocket 1 and 2 keep the URL that they were constructed with.
   if (provider.params === undefined) provider.url = provider.url.replace(params.token, options.renewed)
   else provider.params = { ...params, token: options.renewed }
   setImmediate(() => provider.connect())
@@ -109,7 +110,7 @@ const hocuspocus = async () => {
     changed()
   })
   provider.on('close', ({ event }) => tell('closed', { code: event.code, reason: event.reason }))
-  // 2 says the scope only in a field.
+  // Hocuspocus 2 exposes the scope only as a field of the provider.
   provider.on('authenticated', () => tell('authenticated', { scope: provider.authorizedScope }))
   provider.on('authenticationFailed', ({ reason }) => tell('denied', { reason }))
   provider.on('stateless', ({ payload }) => tell('stateless', { payload }))
@@ -117,7 +118,8 @@ const hocuspocus = async () => {
   return {
     provider,
     isSynced: () => provider.synced,
-    // 2 may count below 0 when it comes back, since the server acknowledges more than it counts anew.
+    // In Hocuspocus 2 the count can be negative after a reconnect: the server acknowledges more updates than the
+    // provider has counted since then.
     unsynced: () => Math.max(0, provider.unsyncedChanges),
     socket: () => provider.configuration.websocketProvider.webSocket
   }
@@ -143,7 +145,7 @@ const read = () => ({
 
 const WORDS = ['a', 'bc', 'déf', '世界', '\n', 'more than a word ']
 
-/** Edits at random, with pauses in which others are heard. */
+/** Makes random edits, with pauses to receive updates from other editors. */
 const scribble = ({ seed, edits }) => {
   const roll = (below) => {
     seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0
@@ -160,18 +162,18 @@ const scribble = ({ seed, edits }) => {
 }
 
 const commands = {
-  // Without a place: at the end.
+  // Inserts at the end if no position is given.
   insert: ({ at = text.length, text: inserted }) => text.insert(at, inserted),
   delete: ({ at, length }) => text.delete(at, length),
   undo: () => { steps.undo() },
   redo: () => { steps.redo() },
   scribble,
-  // One value, as an image is.
+  // Stores a single binary value, like an embedded image.
   embed: ({ bytes }) => { doc.getMap('files').set('image', new Uint8Array(bytes)) },
-  // Both providers send what the document says is an update.
+  // Sends an update in the v2 encoding: both providers forward whatever the document emits as an update.
   version2: () => doc.emit('update', [Y.encodeStateAsUpdateV2(doc), 'elsewhere', doc]),
   stopReading: () => socket().pause(),
-  // The line is lost, without a word from either side.
+  // Drops the connection without a close handshake.
   cut: () => socket().terminate(),
   flood: ({ times }) => {
     for (let time = 1; time <= times; time += 1) provider.awareness.setLocalStateField('time', time)
@@ -179,9 +181,9 @@ const commands = {
   awareness: ({ state }) => provider.awareness.setLocalState(state),
   stateless: ({ payload }) => provider.sendStateless(payload),
   disconnect: () => provider.disconnect(),
-  // A promise of the connection, for which there is an event.
+  // Does not return the promise from `connect()`, because an event reports the connection.
   connect: () => { provider.connect() },
-  // How much there is to read, and whether it is settled: all but what may be large.
+  // Returns the document's size and sync state, without the content, which may be large.
   look,
   read,
   // The process ends by itself once the socket is closed.

@@ -1,4 +1,4 @@
-"""One editor on pycrdt, which speaks to the edge for y-websocket. Driven as `editor.mjs` is, by lines of JSON.
+"""A pycrdt editor that connects to the y-websocket endpoint. Controlled through JSON lines, like `editor.mjs`.
 
     python3 editor.py URL DOCUMENT TOKEN ROOT
 """
@@ -33,7 +33,7 @@ class Editor:
         self.text = self.document.get(root, type=Text)
         self.connects = 0
         self.synced = False
-        # What is typed while there is a connection. All else is brought when the server asks.
+        # Local updates made while connected. Other changes are sent when the server requests them during sync.
         self.typed = None
         self.is_listening = False
         self.is_told = False
@@ -45,7 +45,7 @@ class Editor:
         self.changed()
 
     def changed(self):
-        """Tells once that there is something to read, until it was looked at."""
+        """Sends the `changed` event once, and not again until the test has inspected the document."""
         if not self.is_told:
             say({"event": "changed"})
         self.is_told = True

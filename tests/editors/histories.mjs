@@ -1,17 +1,18 @@
-// One random history: stock editors of Yjs change a document together, also offline and after their stores lost updates.
+// Runs one randomized test: unmodified Yjs editors change a shared document, including while offline and after their
+// local stores have lost updates.
 //
 //   node histories.mjs <history>
 //
-// The history is an object of JSON:
+// The <history> argument is a JSON object:
 //
-//   gateway, room, document, token          what the editors open; the gateway is `ws://{host}:{port}`
-//   seed                                    decides everything but timing
-//   allEditors, editors                     how many editors the seed decides for, and the numbers of those that play
-//   steps                                   number of acts that are played
-//   valueBytes, updateClients, typeLevels   the room's limits of a value, of an update, and of nested types
+//   gateway, room, document, token          the document to open; the gateway is `ws://{host}:{port}`
+//   seed                                    determines everything except timing
+//   allEditors, editors                     number of editors that steps are generated for, and the editors that run
+//   steps                                   number of actions to execute
+//   valueBytes, updateClients, typeLevels   the room's limits on value size, clients per update, and nesting depth
 //
-// Ends with status 0 if all copies of the document are equal and hold what was typed. Otherwise standard error has the
-// steps that were played, and what differs.
+// Exits with status 0 if all copies of the document are equal and contain what was typed. Otherwise prints the executed
+// steps and the differences to standard error.
 
 import { setImmediate as eventsHandled, setTimeout as passed } from 'node:timers/promises'
 
@@ -23,17 +24,17 @@ import * as Y from 'yjs'
 
 const history = JSON.parse(process.argv.at(-1))
 
-/** Milliseconds between two checks of a state that is waited for. */
+/** Polling interval in milliseconds while waiting for a condition. */
 const POLL = 50
-/** Milliseconds without news, and in all, until waiting fails. Providers pause up to 2.5 s before they reconnect. */
+/** Idle timeout and total timeout of a wait, in milliseconds. Providers pause up to 2.5 s before reconnecting. */
 const QUIET = 6_000
 const PATIENCE = 20_000
-/** Levels of replies: Yjs deletes nested types by recursion, and fails from 2,600 levels on. */
+/** Maximum nesting depth of replies. Yjs deletes nested types recursively and fails at 2,600 levels or more. */
 const REPLY_LEVELS = 2_000
 /** Origin of the transactions in which an editor reads its store. */
 const STORE = 'store'
 
-/** Returns a function that chooses from `0..below`. Any seed is a good one. */
+/** Returns a seeded random generator of integers in `0..below`. Any seed works. */
 const dice = (seed) => (below) => {
   seed = (seed + 0x6d2b79f5) | 0
   let mixed = Math.imul(seed ^ (seed >>> 15), seed | 1)
@@ -41,19 +42,19 @@ const dice = (seed) => (below) => {
   return Math.floor(((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32 * below)
 }
 
-/** Acts so far, for the report of a failure. */
+/** Actions executed so far, for the failure report. */
 const played = []
 /** Editors that take part, by number. */
 const editors = new Map()
 /** Updates that editors made themselves, as `{update, isLost}`. */
 const typed = []
-/** Ids of elements that the room has to leave out. */
+/** Ids of the elements that the room must drop. */
 const leftOut = []
 
 let lastNews = 0
 const noteNews = () => { lastNews = Date.now() }
 
-/** Waits until `lack` returns null. Before that it returns what is missing, as the message of the failure. */
+/** Waits until `lack` returns null. Any other result describes what is missing and is used as the failure message. */
 const until = async (lack) => {
   noteNews()
   const end = Date.now() + PATIENCE
@@ -74,7 +75,7 @@ const newClient = (roll) => {
 
 const yWebsocket = (editor) => {
   const { gateway, room, document, token } = history
-  // The editors share a process; nothing may pass by any other way than the server.
+  // Disable BroadcastChannel: the editors share a process, but must exchange updates only through the server.
   const given = { params: { token }, WebSocketPolyfill: WebSocket, disableBc: true }
   const provider = new WebsocketProvider(`${gateway}/yjs/${room}`, document, editor.doc, given)
   provider.messageHandlers[messageAuth] = (_encoder, decoder) =>
@@ -97,15 +98,15 @@ const hocuspocus = (editor) => {
   }
 }
 
-/** One page with the document open. It keeps every update in a store, as y-indexeddb does. */
+/** Simulates a browser page with the document open. Keeps every update in a local store, as y-indexeddb does. */
 class Editor {
-  /** None before it connects for the first time. */
+  /** Null until the editor first connects. */
   connection = null
   isOnline = false
   store = []
-  /** Reasons that the room has given for what it refused or left out. */
+  /** Reasons that the room reported for rejected or dropped content. */
   told = []
-  /** Elements that the room has to leave out, each with a pattern of the reason: `{id, reason}`. */
+  /** Elements that the room must drop, each with a pattern for the expected reason: `{id, reason}`. */
   toBeTold = []
 
   constructor (number, client) {
@@ -137,32 +138,32 @@ class Editor {
 
   async disconnect () {
     if (!this.isOnline) return
-    // The room says it only once, and never to an editor that is gone.
+    // Wait for the reasons first: the room reports each only once, and never to a disconnected editor.
     await until(() => this.unheard())
     this.isOnline = false
     this.connection.provider.disconnect()
     await until(() => this.connection.isClosed() ? null : `${this.name} does not go offline`)
   }
 
-  /** Reads updates of a store, as one transaction like y-indexeddb. */
+  /** Applies stored updates in one transaction, as y-indexeddb does. */
   load (records) {
     this.store.unshift(...records)
     const apply = () => records.forEach(({ update }) => Y.applyUpdate(this.doc, update))
     Y.transact(this.doc, apply, STORE, false)
   }
 
-  /** True when some of its updates build on others that it lacks. */
+  /** True if some of the editor's updates depend on updates that it is missing. */
   hasHole () {
     const { pendingStructs, pendingDs } = this.doc.store
     return pendingStructs !== null || pendingDs !== null
   }
 
-  /** Returns a message while it is online and not synced, else null. */
+  /** Returns a message if the editor is online but not synced, else null. */
   unsynced () {
     return !this.isOnline || this.connection.isSynced() ? null : `${this.name} is not synced`
   }
 
-  /** Returns a message while it shows an element that the room leaves out, or was not told the reason, else null. */
+  /** Returns a message if the editor still shows a dropped element or has not received the reason, else null. */
   unheard () {
     const isShown = ({ id }) => !Y.getItem(this.doc.store, id).deleted
     const isTold = ({ reason }) => this.told.some((told) => reason.test(told))
@@ -230,7 +231,7 @@ const nest = (doc, outermost, levels) => doc.transact(() => {
   return types.slice(1)
 })
 
-/** Notes that the room has to leave an element out, and tell the editor why. */
+/** Records that the room must drop an element and report the reason to the editor. */
 const expectLeftOut = (editor, { id }, reason) => {
   leftOut.push(id)
   editor.toBeTold.push({ id, reason })
@@ -239,7 +240,7 @@ const expectLeftOut = (editor, { id }, reason) => {
 const acts = {
   write: ({ text }, roll) => edit(text, roll),
 
-  /** Changes paragraphs with text inside, as editors on ProseMirror do. */
+  /** Edits paragraphs that contain text, as ProseMirror-based editors do. */
   writeParagraph: ({ content }, roll) => {
     const at = roll(content.length)
     const text = content.length > 0 ? content.get(at).get(0) : undefined
@@ -270,7 +271,7 @@ const acts = {
     expectLeftOut(editor, image._map.get('src'), /^a picture of .*; at most /)
   },
 
-  /** Adds what thousands of clients wrote one after the other: Yjs takes a new client id whenever a page is opened. */
+  /** Adds edits from thousands of successive clients: Yjs picks a new client id whenever a page is opened. */
   addClients: ({ doc, sessions }, roll) => {
     const count = roll(6) === 0 ? history.updateClients + 1 + roll(100) : 1_000 + roll(2_000)
     const own = doc.clientID
@@ -283,7 +284,7 @@ const acts = {
     doc.clientID = own
   },
 
-  /** Adds a thousand replies and more, each inside the one before, to a new thread or an old one. */
+  /** Adds a thousand or more replies, each nested in the previous one, to a new or existing thread. */
   reply: ({ doc, replies }, roll) => {
     const thread = replies.length > 0 && roll(2) === 0 ? nestedIn(replies.get(roll(replies.length))) : []
     const levels = Math.min(REPLY_LEVELS - thread.length, 1_000 + roll(1_000))
@@ -315,7 +316,7 @@ const acts = {
       await until(() => page.unsynced())
     }
     page.load(editor.store)
-    // Providers send changes behind a hole only when they connect.
+    // Providers send changes that depend on a missing update only when they connect.
     if (page.hasHole()) await page.disconnect()
     page.connect()
   },
@@ -333,7 +334,7 @@ const acts = {
     if (roll(2) === 0) page.connect()
   },
 
-  /** Gives a lost update to an editor, which brings it to the room. */
+  /** Gives a lost update to an editor, which sends it to the room. */
   findUpdate: async (editor, roll) => {
     const lost = typed.filter(({ isLost }) => isLost)
     if (lost.length === 0) return
@@ -345,7 +346,7 @@ const acts = {
   }
 }
 
-/** Times that each act comes in every 40 steps, in random order. */
+/** Number of times each action occurs per 40 steps; the order is random. */
 const TIMES = {
   write: 9,
   writeParagraph: 6,
@@ -372,12 +373,12 @@ const play = async () => {
     if (next.length === 0) next.push(...Object.entries(TIMES).flatMap(([act, times]) => Array(times).fill(act)))
     const [act] = next.splice(roll(next.length), 1)
     const number = roll(history.allEditors)
-    // Each step has its own choices, so that the other steps stay the same without this editor.
+    // Each step has its own random generator, so that removing this editor does not change the other steps.
     const own = dice(roll(2 ** 32))
     if (!history.editors.includes(number)) continue
     if (!editors.has(number)) {
       editors.set(number, new Editor(number, newClient(own)))
-      // The act follows at once, so what it types is typed before the first sync.
+      // The action runs immediately, so its edits are made before the first sync.
       if (own(3) > 0) editors.get(number).connect()
     }
     played.push(`${editors.get(number).name}: ${act}`)
@@ -454,7 +455,7 @@ const expectSame = (what, one, other) => {
   }
 }
 
-/** Returns a document of these updates, without what the room has to leave out. */
+/** Returns a document built from these updates, without the elements that the room must drop. */
 const documentOf = (updates) => {
   const doc = new Y.Doc()
   // Without this, Yjs would delete formatting that has no effect, as it does in editors.
@@ -465,7 +466,10 @@ const documentOf = (updates) => {
   return doc
 }
 
-/** Compares the contents of all editors, whose clocks and deletions are equal, and what they have with what was typed. */
+/**
+ * Checks that all editors have the same content and that it matches what was typed. Their clocks and deletions are
+ * already equal.
+ */
 const compare = (newcomer) => {
   const all = [...editors.values()]
   const contents = contentsOf(newcomer.doc)
@@ -473,7 +477,7 @@ const compare = (newcomer) => {
 
   const room = Y.encodeStateAsUpdate(newcomer.doc)
   const vector = Y.encodeStateVector(newcomer.doc)
-  // Changes behind holes. Those that others have filled must be there too.
+  // Changes that wait for a missing update. If another editor supplied that update, they must be present too.
   const waiting = all.map(({ doc }) => Y.encodeStateAsUpdate(doc, vector))
   const kept = typed.filter(({ isLost }) => !isLost).map(({ update }) => update)
   const expected = documentOf([...kept, ...waiting, room])
@@ -500,7 +504,7 @@ const fail = (error) => {
 }
 
 process.on('uncaughtException', fail)
-// Each provider of y-websocket listens for the end of the process.
+// Each y-websocket provider adds a listener for process exit.
 process.setMaxListeners(0)
 await play()
 editors.forEach((editor) => editor.connect())

@@ -2,8 +2,8 @@
 //
 //   node hocuspocus.mjs <host> <port> <file>
 //
-// As @hocuspocus/extension-sqlite does it, table and statements included, but through the SQLite that is part of Node:
-// the extension's own has to be compiled.
+// Uses the same table and statements as @hocuspocus/extension-sqlite, but with Node's built-in SQLite, because the
+// extension's SQLite module has to be compiled.
 
 import { DatabaseSync } from 'node:sqlite'
 
@@ -23,7 +23,7 @@ const server = new Server({
   address,
   port: Number(port),
   quiet: true,
-  // Longer than a round: a client that only listens is not cut off.
+  // Longer than a benchmark round, so that a client that only listens is not disconnected.
   timeout: 600_000,
   extensions: [
     new Database({

@@ -1,9 +1,10 @@
-// Stock providers of y-websocket, all in this process: one types at a fixed rate, the others have the document open.
+// Runs unmodified y-websocket providers in one process. One provider types at a fixed rate; the others receive its
+// updates.
 //
 //   node providers.mjs <url> <document> <token> <peers> <updates a second> <warm-up ms> <round ms>
 //
-// Says `ready` when all have the document, and in the end one line of JSON: for each delivery of the round the
-// milliseconds from the intended time of its update.
+// Prints `ready` once all providers have the document. At the end it prints one JSON line with the latency of each
+// delivery in the round, in milliseconds from the update's scheduled send time.
 
 import WebSocket from 'ws'
 import { WebsocketProvider } from 'y-websocket'

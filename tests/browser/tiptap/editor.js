@@ -1,6 +1,6 @@
-// A rich text that several people write, as applications have it: Tiptap with the provider of Hocuspocus.
+// A collaborative rich-text editor as applications typically build it: Tiptap with the Hocuspocus provider.
 //
-// The address says which: #url=ws://127.0.0.1:7080/hocuspocus/my-room&name=letter&token=…
+// The URL fragment selects the document: #url=ws://127.0.0.1:7080/hocuspocus/my-room&name=letter&token=…
 
 import { HocuspocusProvider } from '@hocuspocus/provider'
 import { Editor } from '@tiptap/core'
@@ -25,7 +25,7 @@ provider.on('unsyncedChanges', showSaved)
 new Editor({
   element: document.getElementById('editor'),
   extensions: [
-    // Collaboration has an undo of its own.
+    // The Collaboration extension provides its own undo.
     StarterKit.configure({ undoRedo: false }),
     Image.configure({ allowBase64: true }),
     Collaboration.configure({ document: provider.document })
