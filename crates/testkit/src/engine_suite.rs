@@ -1,7 +1,7 @@
-//! What every engine must do, as one list of claims that memory and RocksDB both run.
+//! Conformance tests for the `Engine` trait. The memory engine and the RocksDB engine both run them.
 //!
-//! Each claim takes a function that opens one store, again after the engine it gave before was dropped; a claim gets
-//! a store of its own. [`engine_suite!`](crate::engine_suite!) makes a test of every claim.
+//! Each test gets its own store, and a function that opens the store and reopens it after the previous engine was
+//! dropped. [`engine_suite!`](crate::engine_suite!) generates a `#[test]` for each of them.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ pub use staging::{
     an_installation_survives_reopening, readers_see_the_whole_old_range_or_the_whole_new_one,
 };
 
-/// Makes a test of each claim of [`engine_suite`](mod@crate::engine_suite).
+/// Generates a `#[test]` for each function of [`engine_suite`](mod@crate::engine_suite).
 ///
-/// The argument is called once for each test and returns a fresh store's `Fn() -> Arc<dyn Engine>`, which opens it.
+/// The argument is called once for each test and returns an `Fn() -> Arc<dyn Engine>` that opens a new store.
 #[macro_export]
 macro_rules! engine_suite {
     ($store:expr) => {
@@ -63,7 +63,7 @@ macro_rules! engine_suite {
     };
 }
 
-/// Opens the store of one claim.
+/// Opens the store of one test.
 pub trait OpenStore: Fn() -> Arc<dyn Engine> {}
 
 impl<F: Fn() -> Arc<dyn Engine>> OpenStore for F {}
@@ -190,7 +190,7 @@ pub fn a_long_scan_is_complete(open: &impl OpenStore) {
     assert_eq!(scanned, expected);
 }
 
-/// An engine may keep filters by key prefix; a scan must be whole all the same.
+/// A scan must return all keys even if the engine uses prefix filters.
 pub fn a_scan_may_cross_key_prefixes_of_any_length(open: &impl OpenStore) {
     let engine = open();
     let key = |prefix: u8, length: usize| [&[prefix; 12][..], &vec![7; length]].concat();
@@ -236,7 +236,7 @@ pub fn a_range_is_deleted_without_its_end(open: &impl OpenStore) {
     assert_eq!(engine.get(Family::State, b"c").unwrap().unwrap(), "again");
 }
 
-/// A reader beside a writer sees both keys of a batch alike, in every view.
+/// A concurrent reader sees the same value in both keys of a batch, in every snapshot.
 pub fn a_batch_applies_as_one(open: &impl OpenStore) {
     let engine = open();
     let set = |value: u32| {

@@ -8,12 +8,12 @@ use conclave_storage::{
     Damage, Engine, EngineError, EngineStats, EngineView, Family, KeyRange, Pairs, Staging, WriteBatch,
 };
 
-/// Faults of one disk. They outlive the processes that use it.
+/// Injected faults of one simulated disk. They persist across simulated process restarts.
 #[derive(Debug)]
 pub struct DiskFaults {
-    /// Number of batches that still find space; `usize::MAX` for all.
+    /// Number of batches that still fit on the disk; `usize::MAX` for unlimited.
     batches: AtomicUsize,
-    /// A batch found no space, so the process that wrote it has to end.
+    /// True after a batch did not fit on the disk. The process that wrote it must then exit.
     refused: AtomicBool,
     syncs_fail: AtomicBool,
 }
@@ -29,17 +29,17 @@ impl Default for DiskFaults {
 }
 
 impl DiskFaults {
-    /// Leaves space for so many more batches; for all with `usize::MAX`.
+    /// Leaves disk space for `batches` more batches; `usize::MAX` means unlimited.
     pub fn leave_space(&self, batches: usize) {
         self.batches.store(batches, Ordering::Relaxed);
     }
 
-    /// Returns true once a batch of the present process found no space.
+    /// Returns true once a write of the current process has failed for lack of space.
     pub fn has_refused(&self) -> bool {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Lets another process write, if there is space.
+    /// Simulates a process restart: writes succeed again if there is space.
     pub fn begin_process(&self) {
         self.refused.store(false, Ordering::Relaxed);
     }
@@ -55,7 +55,7 @@ impl DiskFaults {
 
     fn take_space(&self) -> Result<(), EngineError> {
         let take = |batches: usize| if batches == usize::MAX { Some(batches) } else { batches.checked_sub(1) };
-        // Once refused, a process writes nothing more, whether or not there is space again.
+        // After one failed write, all writes of this process fail, even if there is space again.
         if !self.has_refused() && self.batches.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             return Ok(());
         }
@@ -64,7 +64,7 @@ impl DiskFaults {
     }
 }
 
-/// Passes everything on to another engine, as far as its disk allows.
+/// Wraps another engine, and fails writes and syncs according to the injected disk faults.
 pub struct FaultyEngine {
     pub engine: Arc<dyn Engine>,
     pub faults: Arc<DiskFaults>,

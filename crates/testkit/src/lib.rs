@@ -1,7 +1,8 @@
-//! What tests of several crates share: suites that every implementation of a port runs, and an engine that fails.
+//! Test code shared by several crates: conformance suites for trait implementations, and an engine with injectable
+//! faults.
 //!
-//! This crate must not know any implementation: a suite is given the means to open one. Nothing that ships depends on
-//! it. Start with [`engine_suite`](mod@engine_suite).
+//! This crate must not depend on any implementation: each suite receives a function that opens one. No production code
+//! depends on this crate. Start with [`engine_suite`](mod@engine_suite).
 
 pub mod engine_suite;
 pub mod faulty_engine;

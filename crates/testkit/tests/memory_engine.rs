@@ -1,4 +1,4 @@
-//! The memory engine keeps every claim of the engine suite.
+//! Runs the engine conformance suite on the memory engine.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Random work on an engine, compared with a map that does the same.
+//! Runs random operations on an engine and on a `BTreeMap`, and compares the results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,13 +8,13 @@ use conclave_storage::{EngineView, Family, KeyRange, WriteBatch};
 
 use super::{OpenStore, pairs, range, write};
 
-/// Random batches, views and reopenings, held against a map.
+/// Runs random batches, snapshots and reopens, and compares the engine with a map.
 pub fn it_agrees_with_an_ordered_map(open: &impl OpenStore) {
     for seed in 1..=8 {
         let mut random = Random(seed);
         let mut engine = open();
         let mut model = Model::default();
-        // The store is the last seed's; both start empty.
+        // The store still holds the previous seed's data. Clear it, so that store and model both start empty.
         write(&*engine, |batch| batch.delete_range(Family::State, range(b"", b"\xff")));
         let mut views: Vec<(Arc<dyn EngineView>, Model)> = Vec::new();
         for step in 0..400 {
@@ -74,7 +74,7 @@ impl Random {
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    /// One of few keys, so that they meet again; some longer than others.
+    /// Returns a random key from a small set, so that keys repeat. The keys differ in length.
     fn key(&mut self) -> Vec<u8> {
         let number = self.below(60) as u8;
         let mut key = vec![number / 20; 13];

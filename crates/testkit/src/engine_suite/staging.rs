@@ -1,6 +1,7 @@
-//! Ranges replaced as a whole.
+//! Tests of staging, which replaces a key range atomically.
 //!
-//! Each claim runs with a few pairs and with many: an engine may go another way where a batch would be too large.
+//! Each test runs with few pairs and with many, because an engine may use another code path when a batch would be too
+//! large.
 
 use std::sync::Arc;
 
@@ -9,13 +10,13 @@ use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, Stagin
 
 use super::{OpenStore, keys, pairs, range, write};
 
-/// Sizes of a staging, in pairs of about 1 KiB: one that is small, and one of several MiB.
+/// Numbers of staged pairs, each of about 1 KiB: a small staging, and one of several MiB.
 const SIZES: [u32; 2] = [3, 5_000];
 
 const BEFORE: &[u8] = &[1, 0xff];
 const AFTER: &[u8] = &[3];
 
-/// The range that is replaced; `[2, 0xff]` is nobody's key.
+/// Returns the range that the tests replace. `[2, 0xff]` is not a stored key.
 fn replaced() -> KeyRange {
     range(&[2], &[2, 0xff])
 }
@@ -24,7 +25,7 @@ fn key(number: u32) -> Vec<u8> {
     [&[2, 7][..], &number.to_be_bytes()].concat()
 }
 
-/// Differs by generation, and compresses badly, as a sound test of sizes needs.
+/// Returns a value that differs by generation. It is incompressible, so that the tested sizes are real.
 fn value(generation: u8, number: u32) -> Vec<u8> {
     let mut seed = (u64::from(generation) << 32 | u64::from(number)).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut value = Vec::with_capacity(1_024);
@@ -53,7 +54,7 @@ fn present(view: &dyn EngineView) -> Vec<(Bytes, Bytes)> {
     pairs(view.scan(Family::State, replaced()))
 }
 
-/// Neighbours on both sides, and older keys of the range: below, between and above the new ones.
+/// Writes a key on each side of the range, and old keys inside it: below, between and above the staged keys.
 fn furnish(engine: &dyn Engine) {
     write(engine, |batch| {
         batch.put(Family::State, BEFORE, b"neighbour");
@@ -143,7 +144,7 @@ pub fn a_staging_takes_ascending_keys_of_its_range_alone(open: &impl OpenStore) 
     assert_eq!(keys(engine.scan(Family::State, replaced())), [&[2][..]]);
 }
 
-/// Another thread installs generation after generation, some large, some small.
+/// Another thread keeps replacing the range, alternately with many and with few pairs.
 pub fn readers_see_the_whole_old_range_or_the_whole_new_one(open: &impl OpenStore) {
     const GENERATIONS: u8 = 12;
     let engine = open();
