@@ -1,4 +1,4 @@
-//! One cluster at a time, and the loss of the host that leads.
+//! Runs tests on one cluster at a time, and provides a helper that kills a room's leader.
 //!
 //! A test that drops packets runs in its own network namespace, see [`enclosed()`].
 
@@ -12,11 +12,11 @@ use crate::cluster::Cluster;
 use crate::progress::Progress;
 use crate::site::{Need, enclosed};
 
-/// Far above what either test takes; a test that hangs ends with its logs.
+/// Test timeout, far above the normal duration. A test that hangs fails and prints its logs.
 const WITHIN: Duration = Duration::from_secs(600);
 const SHARDS: u16 = 4;
 
-/// Held by the test that runs: two clusters at once on two cores would measure each other.
+/// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 /// Runs a test against a cluster; its logs are shown when it fails.
@@ -39,7 +39,7 @@ where
     enclosed(name, &[Need::Wires], WITHIN, || on_cluster(test));
 }
 
-/// Starts a cluster for the test. An error contains the ends of the logs.
+/// Starts a cluster and runs the test on it. An error includes the last lines of the logs.
 async fn on_cluster<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>>,
@@ -55,7 +55,7 @@ where
     Ok(())
 }
 
-/// Kills the host that leads `room` once `progress` has come this far, and starts it again once work goes on without it.
+/// Kills the leader of `room` once `progress` reaches `at` events, and restarts it after the workload has resumed.
 pub async fn lose_leader(cluster: Arc<Mutex<Cluster>>, room: &str, progress: &Progress, at: u64) -> Result<()> {
     reach(progress, at).await;
     let leader = {
@@ -70,7 +70,7 @@ pub async fn lose_leader(cluster: Arc<Mutex<Cluster>>, room: &str, progress: &Pr
     cluster.lock().await.start_host(leader)
 }
 
-/// Waits until so many events have happened.
+/// Waits until `progress` has counted `events` events.
 pub async fn reach(progress: &Progress, events: u64) {
     let mut look = tokio::time::interval(Duration::from_millis(20));
     while progress.events() < events {

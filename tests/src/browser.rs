@@ -1,7 +1,8 @@
-//! Windows of a browser that look at the page: Debian's Chromium, driven by playwright-core, a process of Node.
+//! Drives browser windows for tests of the web page: Debian's Chromium, controlled by playwright-core in a Node
+//! process.
 //!
-//! `tests/browser/browser.mjs` is the program. Where Chromium, Node or the package is missing, a test says so aloud and
-//! counts as skipped.
+//! The Node program is `tests/browser/browser.mjs`. If Chromium, Node or the package is missing, a test prints a notice
+//! and counts as skipped.
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -18,12 +19,12 @@ use tokio::time::timeout;
 
 use crate::node::{WITHIN, has_node};
 
-/// Where the package is, as `cargo xtask test` says it; without it, in `tests/browser`.
+/// Environment variable, set by `cargo xtask test`, that names the folder of the npm package. Default: `tests/browser`.
 const FOLDER: &str = "CONCLAVE_BROWSER";
 const CHROMIUM: &str = "chromium";
 const PROGRAM: &str = include_str!("../browser/browser.mjs");
 
-/// What runs a browser: the folder with the package, and Chromium.
+/// Paths needed to run a browser: the folder of the npm package, and the Chromium binary.
 #[derive(Debug, Clone)]
 pub struct Kit {
     folder: PathBuf,
@@ -31,7 +32,7 @@ pub struct Kit {
 }
 
 impl Kit {
-    /// The kit of this machine, or what it lacks.
+    /// Finds Node, Chromium and the npm package on this machine. The error names the missing one.
     pub fn find() -> Result<Kit> {
         has_node()?;
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -46,7 +47,7 @@ impl Kit {
 
     pub fn start(&self) -> Result<Browser> {
         let mut command = Command::new("node");
-        // A module given as text finds its packages where it runs.
+        // A module passed with `--eval` resolves packages from the working directory.
         command.args(["--input-type=module", "--eval", PROGRAM, "--"]).arg(&self.chromium).current_dir(&self.folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn().context("start node")?;
@@ -56,7 +57,7 @@ impl Kit {
     }
 }
 
-/// How a window looks.
+/// Colour scheme and size of a window.
 #[derive(Debug, Clone, Copy)]
 pub struct Look {
     pub dark: bool,
@@ -68,40 +69,40 @@ pub struct Look {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window(u64);
 
-/// What a window shows.
+/// Contents of the page in one window.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Seen {
     pub address: String,
     pub title: String,
-    /// Of both its connections: `idle`, `connecting`, `live` or `refused`.
+    /// Combined state of the page's two connections: `idle`, `connecting`, `live` or `refused`.
     pub state: String,
-    /// Why it was not let in.
+    /// Reason why the connection was refused.
     pub refusal: String,
-    /// What its person is called.
+    /// Display name of the window's user.
     pub name: String,
-    /// The document.
+    /// Text of the document.
     pub text: String,
-    /// Names at the cursors of others.
+    /// Names shown at the cursors of other users.
     pub cursors: Vec<String>,
-    /// Of its own edits: `none`, `waiting` or `kept`.
+    /// Durability of the window's own edits: `none`, `waiting` or `kept`.
     pub durability: String,
-    /// Of its last edit that is known to be durable.
+    /// Revision of the window's last edit that is known to be durable.
     pub revision: u64,
     pub people: Vec<String>,
     pub log: Vec<String>,
-    /// What became of its last message.
+    /// Status of the last message that the window posted.
     pub posted: String,
 }
 
-/// What a browser's windows did, all of them together.
+/// Hosts contacted and console output, collected over all windows of a browser.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Heard {
     pub hosts: Vec<String>,
-    /// Errors and warnings on their consoles.
+    /// Errors and warnings in the windows' consoles.
     pub complaints: Vec<String>,
 }
 
-/// A browser that runs; dropping it kills it.
+/// A running browser. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Browser {
     process: Child,
@@ -126,12 +127,12 @@ impl Browser {
         self.ask(json!({"do": "read", "window": window.0})).await
     }
 
-    /// Waits until a window shows what it should.
+    /// Waits until the window's contents satisfy the predicate.
     pub async fn until(&mut self, window: Window, what: &str, is_so: impl Fn(&Seen) -> bool) -> Result<Seen> {
         self.until_answer(json!({"do": "read", "window": window.0}), what, is_so).await
     }
 
-    /// Waits until the elements that a CSS selector finds have the texts that they should. Returns the texts.
+    /// Waits until the texts of the elements matching a CSS selector satisfy the predicate. Returns the texts.
     pub async fn until_texts(
         &mut self,
         window: Window,
@@ -177,7 +178,7 @@ impl Browser {
         self.ask(json!({"do": "close", "window": window.0})).await
     }
 
-    /// All windows side by side, as a PNG.
+    /// Saves a PNG screenshot of all windows side by side.
     pub async fn picture(&mut self, path: &Path) -> Result<()> {
         self.ask(json!({"do": "picture", "path": path})).await
     }
@@ -186,7 +187,7 @@ impl Browser {
         self.ask(json!({"do": "heard"})).await
     }
 
-    /// Repeats a command until its answer is as it should be.
+    /// Repeats a command until its response satisfies the predicate.
     async fn until_answer<T>(&mut self, command: Value, what: &str, is_so: impl Fn(&T) -> bool) -> Result<T>
     where
         T: DeserializeOwned + Debug,

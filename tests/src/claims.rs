@@ -1,19 +1,19 @@
-//! What tests of whole processes ask of what they see: that it came in time, and that a message says what it should.
+//! Assertion helpers for tests of real processes: a timeout, and a check of a message's text.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tokio::time::timeout;
 
-/// Far above what any such test takes.
+/// Test timeout, far above the normal duration of any such test.
 const TEST_WITHIN: Duration = Duration::from_secs(120);
 
-/// Runs a test that must not hang.
+/// Runs a test with a timeout.
 pub async fn within<T>(test: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(TEST_WITHIN, test).await.context("the test took too long")?
 }
 
-/// All of these parts are in the message.
+/// Fails unless `message` contains all of `parts`.
 pub fn says(message: &str, parts: &[&str]) -> Result<()> {
     for part in parts {
         ensure!(message.contains(part), "{part:?} is missing in: {message}");

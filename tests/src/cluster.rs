@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::process::{Launch, Process};
 
-/// What the nodes of a test cluster share.
+/// Cluster token shared by all nodes of a test cluster.
 pub const CLUSTER_TOKEN: &str = "a-cluster-token-for-tests-only";
 
 pub struct Cluster {
@@ -29,25 +29,25 @@ pub struct Cluster {
     gateway_address: String,
 }
 
-/// A gateway beside the cluster's own.
+/// An additional gateway of a test cluster.
 #[derive(Debug)]
 pub struct Gateway {
     pub address: String,
     _process: Process,
 }
 
-/// Where a node of a cluster runs.
+/// Launch settings of one node: addresses, binary, data folder and environment.
 #[derive(Debug, Clone, Default)]
 pub struct Place {
-    /// Where others reach it.
+    /// Address at which other nodes reach this node.
     pub address: String,
-    /// Where it listens, when that is somewhere else.
+    /// Listen address, if it differs from `address`.
     pub listen: Option<String>,
-    /// Another build than the product, if any.
+    /// Binary to run instead of the production binary, if any.
     pub binary: Option<PathBuf>,
-    /// Its data folder, if it is a host.
+    /// Data folder. Only hosts use it.
     pub data: PathBuf,
-    /// A command that runs another one elsewhere, such as in a network namespace; usually none.
+    /// Command prefix that runs the node elsewhere, such as in a network namespace. Usually empty.
     pub inside: Vec<String>,
     pub environment: Vec<(String, String)>,
 }
@@ -58,13 +58,13 @@ impl Cluster {
         Cluster::start_with(hosts, shards, &[]).await
     }
 
-    /// As [`Cluster::start`], and every process finds these in its environment.
+    /// Like [`Cluster::start`], but sets the given environment variables for every process.
     pub async fn start_with(hosts: usize, shards: u16, environment: &[(&str, &str)]) -> Result<Cluster> {
         let environment = environment.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         Cluster::start_alike(hosts, shards, Place { environment, ..Place::default() })
     }
 
-    /// As [`Cluster::start`], with hosts and a gateway of another build than the product.
+    /// Like [`Cluster::start`], but the hosts and the gateway run `binary` instead of the production binary.
     pub fn start_built(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
         Cluster::start_alike(hosts, shards, Place { binary: Some(binary), ..Place::default() })
     }
@@ -77,14 +77,14 @@ impl Cluster {
             Ok(Place { address: free_address()?, data, ..common.clone() })
         };
         let hosts = (0..hosts).map(host).collect::<Result<Vec<Place>>>()?;
-        // As `dev` has it.
+        // Serve the web page, as `conclave dev` does.
         let page = ("CONCLAVE_GATEWAY_PAGE".to_owned(), "true".to_owned());
         let mut gateway = Place { address: free_address()?, ..common };
         gateway.environment.push(page);
         Cluster::start_at(folder, hosts, gateway, shards)
     }
 
-    /// Starts hosts and a gateway where they are told to be. The folder gets their logs, and lives as long as they.
+    /// Starts hosts and a gateway with the given settings. `folder` holds their logs and lives as long as the cluster.
     pub fn start_at(folder: TempDir, hosts: Vec<Place>, gateway: Place, shards: u16) -> Result<Cluster> {
         let binary = binary()?;
         let host_addresses: Vec<String> = hosts.iter().map(|place| place.address.clone()).collect();
@@ -138,12 +138,12 @@ impl Cluster {
         self.hosts[index].start()
     }
 
-    /// SIGKILL: the process gets no chance to do anything.
+    /// Kills a host with SIGKILL, so that it cannot clean up.
     pub fn kill_host(&mut self, index: usize) -> Result<()> {
         self.kill_hosts(&[index])
     }
 
-    /// SIGKILL to all of these before the first is waited for.
+    /// Sends SIGKILL to all given hosts, then waits for them to exit.
     pub fn kill_hosts(&mut self, indexes: &[usize]) -> Result<()> {
         for &index in indexes {
             self.hosts[index].kill()?;
@@ -154,7 +154,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// SIGSTOP: it stands still with all its connections open.
+    /// Pauses a host with SIGSTOP. Its connections stay open.
     pub fn pause_host(&self, index: usize) -> Result<()> {
         self.hosts[index].signal(Signal::STOP)
     }
@@ -163,19 +163,19 @@ impl Cluster {
         self.hosts[index].signal(Signal::CONT)
     }
 
-    /// SIGTERM, and waits for the process to end by itself.
+    /// Sends SIGTERM to a host and waits for it to exit.
     pub async fn stop_host(&mut self, index: usize) -> Result<()> {
         self.hosts[index].terminate().await
     }
 
-    /// Stops a host in order, and starts it again with the product, whatever it ran before.
+    /// Stops a host gracefully and restarts it with the current production binary.
     pub async fn upgrade_host(&mut self, index: usize) -> Result<()> {
         self.stop_host(index).await?;
         self.hosts[index].set_program("host", &self.binary);
         self.start_host(index)
     }
 
-    /// Ends the gateway as a crash would, and starts it again.
+    /// Kills the gateway and restarts it.
     pub fn restart_gateway(&mut self) -> Result<()> {
         self.gateway.kill()?;
         self.gateway.reap()?;
@@ -187,7 +187,7 @@ impl Cluster {
         self.another_gateway_of(&self.binary)
     }
 
-    /// Starts one more gateway, of another build than the product.
+    /// Starts one more gateway, which runs `binary` instead of the production binary.
     pub fn another_gateway_of(&self, binary: &Path) -> Result<Gateway> {
         let address = free_address()?;
         let hosts = self.host_addresses.join(",");
@@ -200,7 +200,7 @@ impl Cluster {
         Ok(Gateway { address: format!("http://{address}"), _process: process })
     }
 
-    /// What a host finds in its environment from its next start on.
+    /// Sets or removes an environment variable of a host. Takes effect at the host's next start.
     pub fn set_host_environment(&mut self, index: usize, key: &str, value: Option<&str>) {
         self.hosts[index].set_environment(key, value);
     }
@@ -209,22 +209,22 @@ impl Cluster {
         self.hosts[index].pid().is_some()
     }
 
-    /// How a host ended, if it has since it was started or last asked about.
+    /// Returns a host's exit status, if it has exited since its start or since the last call.
     pub fn host_ended(&mut self, index: usize) -> Result<Option<ExitStatus>> {
         self.hosts[index].ended()
     }
 
-    /// All that a host has logged.
+    /// Returns the complete log of a host.
     pub fn host_log(&self, index: usize) -> String {
         self.hosts[index].log()
     }
 
-    /// Where logs are, and whatever else lives as long as the cluster.
+    /// Returns the cluster's temporary folder, which holds the logs.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Runs the product's command line against this cluster and returns what it printed.
+    /// Runs the `conclave` command with the given arguments and returns its standard output.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = Command::new(&self.binary).args(arguments).stdin(Stdio::null()).output()?;
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -232,19 +232,19 @@ impl Cluster {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// A token made by the operator's command; waits until the cluster is born.
+    /// Creates a token with `conclave token create`. Retries until the cluster has bootstrapped.
     pub async fn token(&self, participant: &str) -> Result<String> {
         let hosts = self.host_addresses.join(",");
         let arguments = ["token", "create", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN, "--name", participant];
         eventually("a token", || async { self.run(&arguments).map(|token| token.trim().to_owned()) }).await
     }
 
-    /// The operator's view of the hosts: a line each, with its store and what it has stopped.
+    /// Returns the output of `conclave status`: one record per host, with its store and the replicas it has stopped.
     pub fn status(&self) -> Result<Vec<serde_json::Value>> {
         self.records(&[])
     }
 
-    /// The operator's view of the shards: a line each, with its leader and how many vote.
+    /// Returns the output of `conclave status --shards`: one record per shard, with its leader and number of voters.
     pub fn shards(&self) -> Result<Vec<serde_json::Value>> {
         self.records(&["--shards"])
     }
@@ -255,17 +255,17 @@ impl Cluster {
         Ok(serde_json::from_str(&self.run(&[&arguments[..], flags].concat())?)?)
     }
 
-    /// Where a host of a cluster on loopback keeps its data.
+    /// Returns the data folder of a host in a loopback cluster.
     pub fn data_folder(&self, index: usize) -> PathBuf {
         self.folder.path().join(self.hosts[index].name())
     }
 
-    /// Waits for a host that must end by itself; returns what it has logged so far.
+    /// Waits for a host that is expected to exit by itself, and returns its log.
     pub async fn refused(&mut self, index: usize) -> Result<String> {
         self.hosts[index].refused().await
     }
 
-    /// A client whose cluster is known to serve: it has created `room`.
+    /// Connects a client and creates `room`, which proves that the cluster serves requests.
     pub async fn client_with_room(&self, participant: &str, room: &str) -> Result<Client> {
         let token = self.token(participant).await?;
         let client = eventually("a connection", || async {
@@ -284,7 +284,7 @@ impl Cluster {
         Ok(client)
     }
 
-    /// The host that leads the shard of a room, as the cluster says.
+    /// Asks the cluster which host leads the shard of a room.
     pub async fn leader_of(&self, room: &str) -> Result<usize> {
         let hosts = self.host_addresses.join(",");
         let arguments = ["leader", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN, "--room", room];
@@ -303,12 +303,12 @@ impl Cluster {
         Ok(self.lines(|line| is_alarming(line) && !is_expected(line)))
     }
 
-    /// Internal address of a host, for callers that go past the gateway.
+    /// Returns the internal address of a host, for callers that bypass the gateway.
     pub fn host_address(&self, index: usize) -> &str {
         &self.host_addresses[index]
     }
 
-    /// The cluster's own table with its keys, as whoever holds the cluster token may read it.
+    /// Reads the cluster table, including its signing keys, with the cluster token.
     pub async fn table(&self) -> Result<Arc<ClusterTable>> {
         let client = TableClient::start(self.host_addresses.clone(), CLUSTER_TOKEN.parse()?);
         let mut watch = client.table();
@@ -318,7 +318,8 @@ impl Cluster {
         Ok(table)
     }
 
-    /// Waits for the latest feature level. A new cluster has the first one for some seconds, with smaller limits.
+    /// Waits for the latest feature level. A new cluster runs at the first level, with smaller limits, for a few
+    /// seconds.
     pub async fn reach_latest_level(&self) -> Result<()> {
         eventually("the latest feature level", || async {
             let level = self.table().await?.feature_level;
@@ -328,7 +329,7 @@ impl Cluster {
         .await
     }
 
-    /// Processes that were started and have ended by themselves.
+    /// Returns the processes that have exited by themselves.
     pub fn ended(&mut self) -> Result<Vec<String>> {
         let mut ended = Vec::new();
         for process in self.hosts.iter_mut().chain([&mut self.gateway]) {
@@ -339,7 +340,7 @@ impl Cluster {
         Ok(ended)
     }
 
-    /// Lines of all logs that tell of a panic.
+    /// Returns all log lines that report a panic.
     pub fn panics(&self) -> Vec<String> {
         self.lines(|line| line.contains("panicked"))
     }
@@ -357,7 +358,7 @@ impl Cluster {
         self.hosts.iter().chain([&self.gateway])
     }
 
-    /// The end of every log, for a failed test's message.
+    /// Returns the last `count` lines of every log, for the message of a failed test.
     pub fn last_lines(&self, count: usize) -> String {
         let tail = |process: &Process| {
             let log = process.log();
@@ -369,14 +370,14 @@ impl Cluster {
     }
 }
 
-/// Ports that tests listen on: below those that the system gives to connections, which could take one between here and
-/// the process that is to listen on it.
+/// Ports that tests listen on. They are below the ephemeral range, so that an outgoing connection cannot take a chosen
+/// port before the server binds it.
 const PORTS: std::ops::Range<u32> = 10_000..32_000;
 
 pub fn free_address() -> Result<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in PORTS {
-        // Processes begin at places of their own; within one, no port is given twice.
+        // Each test process starts at its own offset. Within a process, no port is returned twice.
         let step = std::process::id().wrapping_mul(211).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
         let address = format!("127.0.0.1:{}", PORTS.start + step % (PORTS.end - PORTS.start));
         if TcpListener::bind(&address).is_ok() {
@@ -386,12 +387,13 @@ pub fn free_address() -> Result<String> {
     bail!("no port of {PORTS:?} is free")
 }
 
-/// The product's binary: named by `CONCLAVE_BIN`, else beside this test's own.
+/// Returns the production binary: `CONCLAVE_BIN` if set, otherwise the one next to the test executable.
 pub fn binary() -> Result<PathBuf> {
     built("CONCLAVE_BIN", "conclave")
 }
 
-/// The binary with crash points and planted bugs: named by `CONCLAVE_FAULTS_BIN`, else beside this test's own.
+/// Returns the binary with crash points and planted bugs: `CONCLAVE_FAULTS_BIN` if set, otherwise the one next to the
+/// test executable.
 pub fn faults_binary() -> Result<PathBuf> {
     built("CONCLAVE_FAULTS_BIN", "conclave-faults")
 }

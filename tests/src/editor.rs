@@ -1,7 +1,7 @@
-//! Clients that edit a document at the same time, each with a replica of its own.
+//! Clients that edit a document concurrently, each with its own Yjs replica.
 //!
-//! An author types through a session and merges what the document's subscription brings; a reader only merges. Both go by
-//! the protocol alone: updates, states in parts, `Live`.
+//! An author pushes edits through a session and applies the updates from its subscription. A reader only applies
+//! updates. Both use only the public protocol: updates, states split into parts, and `Live`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use tokio::sync::watch;
 use crate::progress::Progress;
 use crate::trace::{AuthoredEdit, ConcurrentTrace, Patch};
 
-/// Longer than any fault of a test.
+/// Time for which a stream tries to reconnect. Longer than any fault that a test injects.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
 
-/// An author to whom nothing comes for so long waits for something that is lost.
+/// An author that receives nothing for this long fails, on the assumption that an update or reply was lost.
 const STILL_FOR: Duration = Duration::from_secs(30);
 
-/// The edits of a transaction on a replica, as one update.
+/// Applies the patches to a replica in one transaction and returns the update.
 pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
     let edits: Vec<Edit> = patches
         .iter()
@@ -39,13 +39,13 @@ pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
     replica.edit(ROOT, &edits).context("an edit does not fit the replica's text")
 }
 
-/// The whole document that the author of a trace left, or two. Each typed in a copy that held what they had seen of the
-/// other.
+/// Replays a trace of one or two authors locally and returns the final document. Each author edits a separate replica,
+/// which holds the other author's edits that the trace says were seen.
 pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
     let authors = 0..trace.authors.len();
     let mut copies: Vec<Replica> = authors.clone().map(|author| Replica::new(YjsClient(author as u64 + 1))).collect();
     let mut updates: Vec<Vec<Bytes>> = vec![Vec::new(); copies.len()];
-    // How many updates of each author every copy holds.
+    // Number of updates of each author that each replica has applied.
     let mut held = vec![vec![0; copies.len()]; copies.len()];
     while updates.iter().zip(&trace.authors).any(|(typed, edits)| typed.len() < edits.len()) {
         for author in authors.clone() {
@@ -70,8 +70,8 @@ pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
     Ok(whole.diff(&Clocks::new())?)
 }
 
-/// Types edits into a document through a session, as many at once as it lets through. Each is made when the replica
-/// holds what its author saw; what others push meanwhile waits its turn.
+/// Pushes an author's edits through a session, pipelined as far as the session allows. Each edit is made when the
+/// replica holds exactly the updates that the author had seen. Later updates from other authors are buffered.
 pub async fn type_as(
     session: &Session,
     document: &str,
@@ -86,7 +86,7 @@ pub async fn type_as(
     let mut replies = FuturesOrdered::new();
     let mut remaining = edits.iter().peekable();
     while remaining.peek().is_some() || !replies.is_empty() {
-        // Of each other author the edits that the next one builds on; the trace has two authors.
+        // Number of the other author's edits that the next edit depends on. The trace has two authors.
         let needed = remaining.peek().map(|next| next.after.iter().sum::<usize>() - next.after[author]);
         while needed.is_some_and(|needed| merged < needed)
             && let Some(update) = waiting.pop_front()
@@ -127,7 +127,7 @@ pub async fn type_as(
     Ok(replica)
 }
 
-/// Where a reader has its document from.
+/// Source of a reader's document updates.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "a test has a few readers, and never moves them")]
 pub enum Source {
@@ -145,10 +145,10 @@ impl Source {
     }
 }
 
-/// The clocks at which a text is complete; none as long as nobody knows.
+/// State vector of the complete text; `None` until it is known.
 pub type End = watch::Receiver<Option<Clocks>>;
 
-/// Merges a document's stream until its end is known and held, and returns the text.
+/// Applies a document's updates until the replica reaches the state vector `end`, and returns the text.
 pub async fn read_to(mut source: Source, mut end: End) -> Result<String> {
     let mut replica = Replica::new(YjsClient(1 << 40));
     let mut assembly = Assembly::default();
@@ -174,14 +174,14 @@ pub fn holds(clocks: &Clocks, wanted: &Clocks) -> bool {
     wanted.iter().all(|(client, clock)| clocks.get(client).is_some_and(|held| held >= clock))
 }
 
-/// A document opened by a server stream, which goes on by itself when it is lost.
+/// Opens a document as a server stream that reconnects automatically.
 pub async fn open(client: &Client, document: &str) -> Result<Source> {
     let request = OpenDocumentRequest { name: document.to_owned(), ..Default::default() };
     let stream = client.open_document(request).await.context("open the document")?;
     Ok(Source::Stream(stream.reconnecting(RECONNECT_FOR)))
 }
 
-/// A document opened by a session.
+/// Subscribes to a document through a session.
 pub async fn subscribe(session: &Session, document: &str) -> Result<Source> {
     let request = Subscribe { resource: document.to_owned(), ..Default::default() };
     Ok(Source::Session(session.subscribe(request).await.context("open the document")?))

@@ -1,5 +1,5 @@
-//! What happened in a run, counted, so that a run in which nothing went wrong because nothing was tried does not pass;
-//! and how long writes stood still, judged over the whole run.
+//! Counts the events of a run, so that a run that exercised no faults does not pass. Also checks the distribution of
+//! failover times over the whole run.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,27 +8,27 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-/// Names the file that a long run's counts are written to.
+/// Environment variable that names the file for a long run's report.
 const REPORT: &str = "CONCLAVE_REPORT";
-/// After the loss of a host, half of the failovers take less than this.
+/// Upper bound for the median failover time after the loss of a host.
 const MEDIAN_FAILOVER: Duration = Duration::from_secs(2);
 const ENOUGH_FOR_A_MEDIAN: usize = 5;
-/// And 99 of 100 less than this; the others had a split vote, and with it a second election.
+/// Upper bound for the p99 failover time. Slower failovers had a split vote and needed a second election.
 const P99_FAILOVER: Duration = Duration::from_secs(3);
-/// No failover takes longer: what a suite waits for before it gives up. Three elections in a row.
+/// Timeout for any single failover: enough for three elections in a row.
 pub const FAILOVER_WITHIN: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 pub struct Evidence {
     required: BTreeMap<String, u64>,
     seen: BTreeMap<String, u64>,
-    /// Whatever else belongs into a report.
+    /// Additional name-value pairs for the report.
     facts: Vec<(String, String)>,
     failovers: Vec<Duration>,
 }
 
 impl Evidence {
-    /// The run does not count unless this happened so often.
+    /// Requires the event `what` to occur at least `times` times for the run to pass.
     pub fn require(&mut self, what: impl Into<String>, times: u64) {
         self.required.insert(what.into(), times);
     }
@@ -41,14 +41,14 @@ impl Evidence {
         self.seen.get(what).copied().unwrap_or_default()
     }
 
-    /// Replaces what was said under this name.
+    /// Sets a named value in the report, replacing any earlier value.
     pub fn fact(&mut self, name: impl Into<String>, value: impl ToString) {
         let name = name.into();
         self.facts.retain(|(known, _)| *known != name);
         self.facts.push((name, value.to_string()));
     }
 
-    /// Writes flowed again so long after a host was lost.
+    /// Records the time from the loss of a host until writes resumed.
     pub fn failover(&mut self, took: Duration) {
         let before = self.failovers.partition_point(|known| *known < took);
         self.failovers.insert(before, took);
@@ -76,7 +76,7 @@ impl Evidence {
         Ok(())
     }
 
-    /// As Markdown.
+    /// Formats the report as Markdown.
     pub fn report(&self) -> String {
         let mut text = String::new();
         for (name, value) in &self.facts {
@@ -99,15 +99,15 @@ impl Evidence {
         text
     }
 
-    /// Writes the report where a long run wants it. Called as the run goes on, so that one
-    /// that dies leaves what it had.
+    /// Writes the report to the file named by `CONCLAVE_REPORT`, if set. Called repeatedly, so that an aborted run
+    /// leaves a partial report.
     pub fn save(&self) -> Result<()> {
         let Some(path) = std::env::var_os(REPORT).map(PathBuf::from) else { return Ok(()) };
         std::fs::write(&path, self.report()).with_context(|| format!("write {}", path.display()))
     }
 }
 
-/// The size of a suite: its own, unless the environment has a longer run in mind.
+/// Returns the size of a suite from an environment variable, or `own` if the variable is not set.
 pub fn size(variable: &str, own: u64) -> u64 {
     std::env::var(variable).ok().and_then(|size| size.parse().ok()).unwrap_or(own)
 }

@@ -1,7 +1,7 @@
-//! Hosts that are made to break from inside: crash points that stop them, and bugs that are planted in them.
+//! Injects faults inside hosts: crash points that pause them, and planted bugs.
 //!
-//! They run the build with faults, see the crate `conclave-faults`. A host that comes to its crash point stops with all
-//! its connections open; the test sees that, and kills it, cuts its power, or lets it go on.
+//! The hosts run the fault-injection build, see the crate `conclave-faults`. A host that reaches its crash point pauses
+//! with all its connections open. The test detects the pause and kills the host, cuts its power, or resumes it.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -13,19 +13,19 @@ use conclave_workload::patience::eventually;
 
 const CRASH_POINT: &str = "CONCLAVE_CRASH_POINT";
 const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
-/// Far above what a test takes; one that hangs ends with its logs.
+/// Test timeout, far above the normal duration. A test that hangs fails and prints its logs.
 const WITHIN: Duration = Duration::from_secs(180);
-/// Lines of each log that a failed test shows.
+/// Number of lines of each log that a failed test prints.
 const LAST_LINES: usize = 30;
-/// A replica that lacks everything has it within seconds.
+/// Timeout for all replicas to catch up. Even an empty replica needs only seconds.
 const WHOLE_WITHIN: Duration = Duration::from_secs(60);
-/// Each attempt to make a host lead has about an even chance, and most need one.
+/// Maximum number of attempts to make a host the leader. Each has about an even chance, and usually one is enough.
 const LEAD_ATTEMPTS: usize = 12;
 
-/// Held by the test that runs: two clusters at once on two cores would measure each other.
+/// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Runs a test, whose name is that of the calling function, on a site of the build with faults. The hosts find
+/// Runs a test on a [`Site`] with the fault-injection build. `name` is the name of the calling function. The hosts get
 /// `environment` at every start.
 pub fn with_faults(
     name: &str,
@@ -36,7 +36,7 @@ pub fn with_faults(
     on_site(name, layout, || Site::start_with_faults(layout, environment), test);
 }
 
-/// Runs a test on a site that it furnishes itself.
+/// Runs a test on the [`Site`] that the closure `site` creates.
 pub fn on_site(
     name: &str,
     layout: Layout,
@@ -63,17 +63,17 @@ pub fn on_site(
 }
 
 impl Site {
-    /// Whatever is planted, this host is sound from its next start on.
+    /// Disables the planted bug on this host from its next start on.
     pub fn make_sound(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, Some(""));
     }
 
-    /// The host has the bug that was asked for from its next start on; none if none was.
+    /// Enables the requested planted bug, if any, on this host from its next start on.
     pub fn make_buggy(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, None);
     }
 
-    /// The host stops where `point` says, such as `applied:20`, in its next life.
+    /// Sets a crash point, such as `applied:20`, at which the host pauses after its next start.
     pub fn arm(&mut self, host: usize, point: &str) {
         self.cluster_mut().set_host_environment(host, CRASH_POINT, Some(point));
     }
@@ -82,29 +82,29 @@ impl Site {
         self.cluster_mut().set_host_environment(host, CRASH_POINT, None);
     }
 
-    /// Kills a host and starts it again, armed.
+    /// Kills a host and restarts it with a crash point set.
     pub fn restart_armed(&mut self, host: usize, point: &str) -> Result<()> {
         self.kill_host(host)?;
         self.arm(host, point);
         self.start_host(host)
     }
 
-    /// Starts a host that was killed without a crash point.
+    /// Clears the crash point of a killed host and starts the host.
     pub fn start_disarmed(&mut self, host: usize) -> Result<()> {
         self.disarm(host);
         self.start_host(host)
     }
 
-    /// Whether the host stands at its crash point.
+    /// Returns true if the host is paused at its crash point.
     pub fn is_stopped(&self, host: usize) -> Result<bool> {
         let pid = self.cluster().host_pid(host).context("the host does not run")?;
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // The command's name before it may hold blanks and parentheses.
+        // The command name, which precedes the state, may contain spaces and parentheses.
         let state = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().next());
         Ok(state == Some("T"))
     }
 
-    /// Waits until the host stands at its crash point.
+    /// Waits until the host is paused at its crash point.
     pub async fn stopped(&self, host: usize) -> Result<()> {
         let look = || async {
             ensure!(self.is_stopped(host)?, "host {host} has not come to its crash point");
@@ -113,8 +113,8 @@ impl Site {
         eventually("a stop at the crash point", look).await
     }
 
-    /// Makes a host lead the shard of a room: with the third host gone, the leader hands over to it when it is stopped.
-    /// All hosts must run; the host first gets what it lacks.
+    /// Makes `host` the leader of a room's shard: stops the third host, then the leader, which hands over to `host`.
+    /// All hosts must be running. Waits first until all replicas have caught up.
     pub async fn make_leader(&mut self, host: usize, room: &str) -> Result<()> {
         for _ in 0..LEAD_ATTEMPTS {
             self.become_whole(WHOLE_WITHIN).await?;

@@ -1,12 +1,15 @@
-//! A steady load whose every acknowledgement is written down, and the comparison of that book with the cluster.
+//! Generates a steady load, records every acknowledgement, and compares that record with the cluster's data.
 //!
-//! Each room has a writer, which posts numbered messages and sends numbered items through a session, and a reader, which
-//! asks for the room's revision. A body can be made again from its number, so what comes back is compared byte by byte.
-//! What was not answered is *unknown*: it may be there, once, or not. Bounded by its pace.
+//! Each room has a writer, which posts numbered messages and sends numbered items through a session, and a reader,
+//! which polls the room's revision. A body can be regenerated from its number, so bodies are compared byte by byte. A
+//! write without a response is *unknown*: it may be stored once or not at all. The write rate bounds the load.
 //!
-//! Held by [`Ledger::compare`]: an acknowledged message stands at its revision and an acknowledged item at its place;
-//! nothing is there that nobody wrote, or twice; acknowledged numbers ascend with their revisions; an item that was
-//! acknowledged as done never comes again; no read is older than an acknowledgement before it.
+//! [`Ledger::compare`] checks these invariants:
+//! - Each acknowledged message is stored at its revision, and each acknowledged item at its position.
+//! - The room contains only data that the writer wrote, and nothing twice.
+//! - Acknowledged numbers increase with their revisions.
+//! - An item that the consumer has acked is never delivered again.
+//! - No read returns a revision older than a write acknowledged before the read.
 
 mod account;
 mod book;
@@ -25,21 +28,21 @@ pub use self::account::Account;
 use self::book::Book;
 use conclave_workload::patience::{POLL, eventually};
 
-/// Between two reads of one room.
+/// Interval between two reads of one room.
 const READ_EVERY: Duration = Duration::from_millis(100);
-/// A read that takes longer is given up; it says nothing.
+/// Timeout of a read. A read that times out is ignored.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 
 pub struct Ledger {
     client: Client,
     books: Vec<Shelf>,
-    /// By book: the last number that was asked for when somebody began to wait.
+    /// For each room, the number of the last write submitted when [`Ledger::flow`] was last called.
     marks: Vec<u64>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<Result<()>>,
 }
 
-/// A book with those who write and read in it.
+/// One room's record of writes, shared by its writer and reader tasks.
 type Shelf = Arc<Mutex<Book>>;
 
 impl Ledger {
@@ -58,13 +61,13 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Names of the rooms, without their collection.
+    /// Returns the room names without the `rooms/` prefix.
     pub fn rooms(&self) -> Vec<String> {
         let name = |book: &Shelf| lock(book).room().trim_start_matches("rooms/").to_owned();
         self.books.iter().map(name).collect()
     }
 
-    /// Waits until something that was asked after now is acknowledged in every room, and says how long that took.
+    /// Waits until every room has acknowledged a write submitted after this call. Returns the time that took.
     pub async fn flow(&mut self, within: Duration) -> Result<Duration> {
         let began = Instant::now();
         self.marks = self.books.iter().map(|book| lock(book).asked()).collect();
@@ -86,13 +89,13 @@ impl Ledger {
         }
     }
 
-    /// Writes that were asked for after the last call of [`Ledger::flow`] began, and acknowledged since.
+    /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`] began.
     pub fn acknowledged_since_flow(&self) -> u64 {
         let since = |(book, mark): (&Shelf, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
     }
 
-    /// The highest revision of a room that any answer has told so far.
+    /// Returns the highest revision of a room seen in any response so far.
     pub fn highest_revision(&self, room: &str) -> Result<u64> {
         let mut books = self.books.iter().map(|book| lock(book));
         let book = books.find(|book| book.room().trim_start_matches("rooms/") == room).context("no such room")?;
@@ -104,8 +107,8 @@ impl Ledger {
         self.books.iter().map(|book| lock(book).take_longest_pause()).max().unwrap_or_default()
     }
 
-    /// Reads all rooms and takes all items, while writing goes on, and compares with what was acknowledged before.
-    /// An error means that the cluster could not be read; losses are in the account.
+    /// Reads all rooms and consumes all items while writes continue, and compares them with the acknowledged writes. An
+    /// error means that the cluster could not be read. Lost writes are reported in the result.
     pub async fn compare(&self) -> Result<Account> {
         let mut sum = Account::default();
         for book in &self.books {
@@ -114,14 +117,14 @@ impl Ledger {
         Ok(sum)
     }
 
-    /// The same, and fails if anything is wrong.
+    /// Like [`Ledger::compare`], but fails on any violation.
     pub async fn compare_clean(&self) -> Result<Account> {
         let account = self.compare().await?;
         account.check()?;
         Ok(account)
     }
 
-    /// Stops writing and waits until everything is answered or given up.
+    /// Stops writing, waits until every write is answered or abandoned, and runs a final comparison.
     pub async fn close(mut self) -> Result<Account> {
         self.stop.send_replace(true);
         while let Some(ended) = self.tasks.join_next().await {
@@ -142,7 +145,7 @@ async fn create(client: &Client, room: &str) -> Result<()> {
     .await
 }
 
-/// Asks again and again how far a room has come: never less far than was acknowledged before the question.
+/// Polls a room's revision, which must never be below a revision acknowledged before the read began.
 async fn read(client: Client, book: Shelf, mut stop: watch::Receiver<bool>) -> Result<()> {
     let name = lock(&book).room().to_owned();
     let mut turns = tokio::time::interval(READ_EVERY);

@@ -1,4 +1,5 @@
-//! What the process-level suites share: clusters of real processes, recorded input, and the clients that type it.
+//! Shared code of the process-level suites: clusters of real processes, recorded editing traces, and clients that
+//! replay them.
 
 pub mod alone;
 pub mod browser;

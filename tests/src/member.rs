@@ -1,4 +1,4 @@
-//! A member of a lively room: edits, posts, sends, leaves and comes back at random, and remembers all it was told.
+//! A simulated room member that randomly edits, posts, sends, leaves and rejoins, and records everything it receives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,20 +23,20 @@ use crate::editor::holds;
 use conclave_workload::dice::Dice;
 use conclave_workload::news::{Assembly, News, ROOT, news};
 
-/// Between two acts of one member.
+/// Interval between two actions of one member.
 const PACE: Duration = Duration::from_millis(40);
 
-/// When everybody has stopped acting: what a member must have before it may go.
+/// Final state of the room after all members have stopped. A member must reach it before it exits.
 #[derive(Debug, Clone)]
 pub struct Complete {
     pub last_message: u64,
     pub clocks: Clocks,
 }
 
-/// What a member knows in the end.
+/// Final state seen by one member.
 #[derive(Debug)]
 pub struct Memory {
-    /// Bodies of messages by revision: those it was told, and its own.
+    /// Message bodies by revision: those that the member received and those that it posted.
     pub messages: BTreeMap<u64, Bytes>,
     pub text: String,
     pub clocks: Clocks,
@@ -44,7 +44,7 @@ pub struct Memory {
     pub left_and_came_back: u64,
 }
 
-/// What a durable act came to.
+/// Result of a durable action.
 enum Done {
     Posted { revision: u64, body: Bytes },
     Other,
@@ -67,7 +67,7 @@ pub struct Member {
     replica: Replica,
     assembly: Assembly,
     messages: BTreeMap<u64, Bytes>,
-    /// The last message it was told; the next is above.
+    /// Revision of the last message received. The next one must be higher.
     told: u64,
     cursor: u64,
     present: BTreeSet<String>,
@@ -77,13 +77,13 @@ pub struct Member {
     left_and_came_back: u64,
 }
 
-/// What members are called.
+/// Returns the participant name of the member with this index.
 pub fn name_of(index: usize) -> String {
     format!("member-{index}")
 }
 
 impl Member {
-    /// One of `count` members; `client` carries a token of its name.
+    /// Creates one of `count` members. `client` must hold a token for the member's name.
     pub fn new(index: usize, count: usize, room: &str, client: Client, seed: u64) -> Member {
         Member {
             name: name_of(index),
@@ -104,7 +104,7 @@ impl Member {
         }
     }
 
-    /// Acts until `until`, says so, and listens on until it has everything.
+    /// Acts until `until`, signals `stopped`, and keeps receiving until it has reached the room's final state.
     pub async fn live(
         mut self,
         until: Instant,
@@ -177,7 +177,8 @@ impl Member {
         })
     }
 
-    /// An orderly end: every reply is waited for, and the next session goes on after what was told.
+    /// Closes the session gracefully, waits for all replies, and opens a new session that resumes after the last
+    /// message received.
     async fn leave_and_come_back(&mut self, attached: Attached) -> Result<Attached> {
         let Attached { session, messages, document, ephemeral, participants } = attached;
         self.cursor = self.cursor.max(messages.cursor());
@@ -231,7 +232,7 @@ impl Member {
     fn send(&mut self, session: &Session) {
         let to = match self.dice.roll(3) {
             0 => Vec::new(),
-            // Whoever left a moment ago is not there: that is told, and no failure.
+            // A recipient may have just left. The response reports that, and the test accepts it.
             some => (0..some).map(|_| name_of(self.dice.roll(self.others))).collect(),
         };
         let message = Some(NewMessage { r#type: "wave".into(), body: self.name.clone().into(), ..Default::default() });
@@ -255,7 +256,8 @@ impl Member {
         Ok(())
     }
 
-    /// A message may be told after its reply was seen, when it was posted in an earlier session.
+    /// Records a message. A message posted in an earlier session may arrive again through the subscription after its
+    /// reply.
     fn remember(&mut self, revision: u64, body: Bytes) -> Result<()> {
         let known = self.messages.insert(revision, body.clone());
         ensure!(known.is_none_or(|known| known == body), "{}: two messages at revision {revision}", self.name);

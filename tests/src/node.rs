@@ -1,7 +1,7 @@
-//! Stock editors of Yjs, each a process of Node, or of Python with pycrdt: what people run, driven from here.
+//! Drives unmodified Yjs clients, each a Node process or a Python process with pycrdt.
 //!
-//! `tests/editors/editor.mjs` is the program; it holds a provider as its makers publish it and a document. `editor.py` is
-//! the same for pycrdt. [`Kit`] is what it takes to run one. Where that is not installed, a test says so aloud and counts
+//! The program `tests/editors/editor.mjs` holds a document and a provider as published on npm. `editor.py` does the
+//! same for pycrdt. [`Kit`] locates their dependencies. If these are not installed, a test prints a notice and counts
 //! as skipped.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -19,20 +19,20 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
-/// Where the packages are, as `cargo xtask test` says it; without it, in `tests/editors`.
+/// Environment variable, set by `cargo xtask test`, that names the folder of the packages. Default: `tests/editors`.
 const FOLDER: &str = "CONCLAVE_EDITORS";
 const EDITOR: &str = include_str!("../editors/editor.mjs");
 const PYTHON_EDITOR: &str = include_str!("../editors/editor.py");
-/// How long pycrdt's connection waits before it comes back, in seconds; by itself it takes its time.
+/// Reconnect delays for pycrdt's connection, in seconds. The defaults are much longer.
 const PYTHON_PAUSES: [(&str, &str); 2] =
     [("WEBSOCKETS_BACKOFF_INITIAL_DELAY", "0.2"), ("WEBSOCKETS_BACKOFF_MIN_DELAY", "0.2")];
 const OLDEST_NODE: u32 = 18;
 
-/// Longest time until something that an editor must do or hear of: far above what it takes, and above any fault of a
-/// test with the pause that a provider makes before it comes back.
+/// Timeout for any editor command or event. It is far above the normal duration, and longer than any injected fault
+/// plus a provider's reconnect delay.
 pub const WITHIN: Duration = Duration::from_secs(45);
 
-/// What runs editors.
+/// Installed packages needed to run editors.
 #[derive(Debug, Clone)]
 pub struct Kit {
     /// Holds `node_modules`, and perhaps `venv`.
@@ -40,7 +40,7 @@ pub struct Kit {
 }
 
 impl Kit {
-    /// The kit of this machine, or what it lacks.
+    /// Finds Node and the editors' packages on this machine. The error names the missing one.
     pub fn find() -> Result<Kit> {
         has_node()?;
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("editors");
@@ -51,17 +51,17 @@ impl Kit {
         Ok(Kit { folder })
     }
 
-    /// Python with pycrdt, or why there is none.
+    /// Returns the path of the Python interpreter that has pycrdt installed.
     pub fn python(&self) -> Result<PathBuf> {
         let python = self.folder.join("venv/bin/python3");
         ensure!(python.is_file(), "pycrdt is not installed (cargo xtask test does, where there is python3)");
         Ok(python)
     }
 
-    /// Returns a command that runs this text of a module in Node, which can import the editors' packages.
+    /// Returns a command that runs `text` as a Node module, which can import the editors' packages.
     pub fn module(&self, text: &str) -> tokio::process::Command {
         let mut command = tokio::process::Command::new("node");
-        // A module given as text finds its packages where it runs.
+        // A module passed with `--eval` resolves packages from the working directory.
         command.args(["--input-type=module", "--eval", text, "--"]).current_dir(&self.folder);
         command
     }
@@ -71,7 +71,7 @@ impl Kit {
         self.open_release(opening.protocol.newest(), opening, &[])
     }
 
-    /// Starts an editor on a certain release, with further options of the program.
+    /// Starts an editor on a given provider release, with extra command-line options.
     pub fn open_release(&self, release: Release, opening: Opening<'_>, options: &[&str]) -> Result<Editor> {
         let Opening { protocol, gateway, room, document, token, create } = opening;
         let url = format!("{}/{}/{room}", gateway.replacen("http", "ws", 1), protocol.edge());
@@ -103,7 +103,7 @@ impl Kit {
     }
 }
 
-/// Whether there is a Node that is young enough.
+/// Fails unless a recent enough Node is installed.
 pub fn has_node() -> Result<()> {
     let version = Command::new("node").arg("--version").output().ok().context("node is not here")?;
     let version = String::from_utf8_lossy(&version.stdout).trim().to_owned();
@@ -112,9 +112,10 @@ pub fn has_node() -> Result<()> {
     Ok(())
 }
 
-/// Past the capture of the test's output, on lines of their own: people read the one, the task runner counts the other.
+/// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
+/// counts.
 pub fn say_skipped(test: &str, reason: &anyhow::Error) {
-    // A terminal that is gone is no reason to fail.
+    // Ignore write errors: a closed terminal must not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason:#}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason:#}");
 }
@@ -123,12 +124,13 @@ pub fn say_skipped(test: &str, reason: &anyhow::Error) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Release {
     pub protocol: Protocol,
-    /// The name under which `tests/editors` installs it. `package.json` and `requirements.txt` have the versions.
+    /// Package name under which `tests/editors` installs the release. The versions are in `package.json` and
+    /// `requirements.txt`.
     pub package: &'static str,
 }
 
 impl Release {
-    /// Those of npm, the oldest first.
+    /// All tested npm releases, oldest first.
     pub const ALL: [Release; 7] = [
         Release { protocol: Protocol::YWebsocket, package: "y-websocket-1" },
         Release { protocol: Protocol::YWebsocket, package: "y-websocket-2" },
@@ -140,17 +142,17 @@ impl Release {
     ];
 }
 
-/// Which provider an editor is built on.
+/// The Yjs provider that an editor uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     YWebsocket,
     Hocuspocus,
-    /// Not a provider but pycrdt itself, at the edge for y-websocket. It can insert and read.
+    /// pycrdt without a provider, connected to the y-websocket endpoint. It supports only insert and read.
     Pycrdt,
 }
 
 impl Protocol {
-    /// Those of npm.
+    /// The providers that come from npm.
     pub const ALL: [Protocol; 2] = [Protocol::YWebsocket, Protocol::Hocuspocus];
 
     /// The newest release that is tested.
@@ -163,7 +165,7 @@ impl Protocol {
         Release { protocol: self, package }
     }
 
-    /// As the program is told.
+    /// Returns the protocol name as passed to the editor program.
     pub fn name(self) -> &'static str {
         match self {
             Protocol::YWebsocket => "y-websocket",
@@ -172,7 +174,7 @@ impl Protocol {
         }
     }
 
-    /// The first segment of its addresses.
+    /// Returns the first path segment of the protocol's URLs.
     fn edge(self) -> &'static str {
         match self {
             Protocol::YWebsocket | Protocol::Pycrdt => "yjs",
@@ -181,40 +183,40 @@ impl Protocol {
     }
 }
 
-/// What an editor opens.
+/// Connection parameters of an editor: protocol, gateway, document and token.
 #[derive(Debug, Clone, Copy)]
 pub struct Opening<'a> {
     pub protocol: Protocol,
     /// `http://{host}:{port}`.
     pub gateway: &'a str,
     pub room: &'a str,
-    /// The path; y-websocket makes it part of an address as it is.
+    /// Document path. y-websocket puts it into the URL unescaped.
     pub document: &'a str,
     pub token: &'a str,
-    /// What y-websocket says about a missing document, if anything.
+    /// Value of y-websocket's `create` parameter for a missing document, if set.
     pub create: Option<bool>,
 }
 
-/// How an editor stands, without what may be large.
+/// Status of an editor, without the potentially large text.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Look {
-    /// Units of its text, as Yjs counts them.
+    /// Length of the text, in the units that Yjs counts.
     pub length: usize,
     pub synced: bool,
-    /// Changes that are not known to be durable; Hocuspocus alone counts them.
+    /// Number of changes not yet known to be durable. Only Hocuspocus counts them.
     pub unsynced: Option<u64>,
-    /// How often it got a connection.
+    /// Number of times that the editor has connected.
     pub connects: u64,
 }
 
 impl Look {
-    /// Holds all that the server has, and knows that the server holds all that it has, as far as its protocol says so.
+    /// Returns true if the editor is synced and, where its protocol reports that, has no unacknowledged changes.
     pub fn is_settled(&self) -> bool {
         self.synced && self.unsynced.unwrap_or(0) == 0
     }
 }
 
-/// All that an editor holds.
+/// Complete state of an editor.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
@@ -222,9 +224,9 @@ pub struct State {
     pub look: Look,
     pub client: u64,
     pub text: String,
-    /// In base64.
+    /// State vector, in base64.
     pub state_vector: String,
-    /// By client, its own too.
+    /// Awareness states by client id, including the editor's own.
     pub awareness: BTreeMap<String, Value>,
 }
 
@@ -233,25 +235,25 @@ impl State {
         self.look.is_settled()
     }
 
-    /// What another client shows of its user.
+    /// Returns the awareness state of another client.
     pub fn shown_by(&self, client: u64) -> Option<&Value> {
         self.awareness.get(&client.to_string())
     }
 }
 
-/// An editor that runs. Dropping it kills it, so that it is gone without a word.
+/// A running editor. Dropping it kills the process, without a graceful disconnect.
 #[derive(Debug)]
 pub struct Editor {
     name: String,
     process: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
-    /// What it told by itself and nobody has waited for yet.
+    /// Events that the editor emitted and the test has not consumed yet.
     events: VecDeque<Value>,
 }
 
 impl Editor {
-    /// Types at the end.
+    /// Appends text to the document.
     pub async fn append(&mut self, text: &str) -> Result<()> {
         self.ask(json!({"do": "insert", "text": text})).await.map(drop)
     }
@@ -264,7 +266,7 @@ impl Editor {
         self.ask(json!({"do": "delete", "at": at, "length": length})).await.map(drop)
     }
 
-    /// Takes back its own last change that still shows.
+    /// Undoes the editor's own last change that is still visible.
     pub async fn undo(&mut self) -> Result<()> {
         self.ask(json!({"do": "undo"})).await.map(drop)
     }
@@ -273,47 +275,47 @@ impl Editor {
         self.ask(json!({"do": "redo"})).await.map(drop)
     }
 
-    /// Shows the others this of its user.
+    /// Sets the editor's awareness state.
     pub async fn show(&mut self, state: Value) -> Result<()> {
         self.ask(json!({"do": "awareness", "state": state})).await.map(drop)
     }
 
-    /// Sends the others a text of the application; Hocuspocus alone can.
+    /// Sends a stateless application message to the other editors. Only Hocuspocus supports this.
     pub async fn say(&mut self, payload: &str) -> Result<()> {
         self.ask(json!({"do": "stateless", "payload": payload})).await.map(drop)
     }
 
-    /// Begins to edit at random, with pauses in which it hears others; tells `scribbled` at the end.
+    /// Starts random edits, with pauses to receive updates. The editor emits the event `scribbled` when it is done.
     pub async fn scribble(&mut self, seed: u32, edits: u32) -> Result<()> {
         self.ask(json!({"do": "scribble", "seed": seed, "edits": edits})).await.map(drop)
     }
 
-    /// Puts one value of so many bytes into the document, as an image is.
+    /// Embeds one value of `bytes` bytes in the document, like an image.
     pub async fn embed(&mut self, bytes: usize) -> Result<()> {
         self.ask(json!({"do": "embed", "bytes": bytes})).await.map(drop)
     }
 
-    /// Sends the whole document in the encoding that updates of version 2 have.
+    /// Sends the whole document in the Yjs v2 update encoding.
     pub async fn send_version_2(&mut self) -> Result<()> {
         self.ask(json!({"do": "version2"})).await.map(drop)
     }
 
-    /// Changes what it shows of its user so many times at once.
+    /// Changes the awareness state `times` times in a burst.
     pub async fn flood(&mut self, times: u32) -> Result<()> {
         self.ask(json!({"do": "flood", "times": times})).await.map(drop)
     }
 
-    /// Takes nothing from its connection any more.
+    /// Stops reading from the connection.
     pub async fn stop_reading(&mut self) -> Result<()> {
         self.ask(json!({"do": "stopReading"})).await.map(drop)
     }
 
-    /// Loses its connection, without a word to either side. It comes back by itself.
+    /// Drops the connection without a close handshake. The editor reconnects by itself.
     pub async fn cut(&mut self) -> Result<()> {
         self.ask(json!({"do": "cut"})).await.map(drop)
     }
 
-    /// Watches it for so long, which is less than [`WITHIN`]. Fails if it loses its connection or ends.
+    /// Fails if the editor disconnects or exits within `time`, which must be less than [`WITHIN`].
     pub async fn stays_connected(&mut self, time: Duration) -> Result<()> {
         self.events.retain(|event| event["event"] != "status");
         match timeout(time, self.event("status")).await {
@@ -326,7 +328,7 @@ impl Editor {
         self.ask(json!({"do": "connect"})).await.map(drop)
     }
 
-    /// Returns once it is offline.
+    /// Disconnects the editor and waits until it is offline.
     pub async fn disconnect(&mut self) -> Result<()> {
         self.events.retain(|event| event["event"] != "status");
         self.ask(json!({"do": "disconnect"})).await?;
@@ -338,12 +340,12 @@ impl Editor {
         Ok(serde_json::from_value(self.ask(json!({"do": "read"})).await?)?)
     }
 
-    /// How it stands, without its text.
+    /// Returns the editor's status without its text.
     pub async fn look(&mut self) -> Result<Look> {
         Ok(serde_json::from_value(self.ask(json!({"do": "look"})).await?)?)
     }
 
-    /// Says goodbye and waits for its end.
+    /// Shuts the editor down gracefully and waits for it to exit.
     pub async fn end(mut self) -> Result<()> {
         self.ask(json!({"do": "end"})).await?;
         let status = timeout(WITHIN, self.process.wait()).await.context("an editor does not end")??;
@@ -351,12 +353,12 @@ impl Editor {
         Ok(())
     }
 
-    /// Waits until what it holds is as it should be.
+    /// Waits until the editor's state satisfies the predicate.
     pub async fn until(&mut self, what: &str, is_so: impl Fn(&State) -> bool) -> Result<State> {
         self.until_answer("read", what, is_so).await
     }
 
-    /// The same where the text is large, or of no interest.
+    /// Waits until the editor's status satisfies the predicate, without fetching the text.
     pub async fn until_looks(&mut self, what: &str, is_so: impl Fn(&Look) -> bool) -> Result<Look> {
         self.until_answer("look", what, is_so).await
     }
@@ -373,7 +375,8 @@ impl Editor {
                 if is_so(&answer) {
                     return Ok::<_, anyhow::Error>(answer);
                 }
-                // It tells of changes since it was last asked, also of those between the answer and now.
+                // The editor reports any change since the last query, so a change right after the response is not
+                // missed.
                 self.event("changed").await?;
             }
         };
@@ -382,7 +385,7 @@ impl Editor {
         waited.with_context(told)?.with_context(told)
     }
 
-    /// The next event of a kind that nobody has waited for.
+    /// Returns the next unconsumed event of this kind, waiting if necessary.
     pub async fn event(&mut self, kind: &str) -> Result<Value> {
         let waiting = async {
             loop {
@@ -398,7 +401,7 @@ impl Editor {
         waited.with_context(|| format!("{}: {kind:?}, within {WITHIN:?}; it told {:?}", self.name, self.events))?
     }
 
-    /// Whether it told of such an event, among those that nobody has waited for.
+    /// Returns true if an unconsumed event of this kind is buffered.
     pub fn told(&self, kind: &str) -> bool {
         self.events.iter().any(|event| event["event"] == kind)
     }
@@ -414,7 +417,7 @@ impl Editor {
                     ensure!(line["answer"] == command["do"], "another answer: {line}");
                     return Ok(line);
                 }
-                // Of what the answer holds there is no need to be told.
+                // Drop a `changed` event if the response already includes that change.
                 if !(line["event"] == "changed" && (command["do"] == "read" || command["do"] == "look")) {
                     self.events.push_back(line);
                 }
@@ -431,7 +434,7 @@ impl Editor {
     }
 }
 
-/// The last answer of an editor that did not get where it should; a long one by its beginning.
+/// Formats an editor's last response for an error message, truncating a long one.
 fn shown(answer: &Value) -> String {
     const SHOWN: usize = 1_000;
     answer.to_string().chars().take(SHOWN).collect()

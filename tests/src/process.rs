@@ -1,7 +1,7 @@
-//! One process of a cluster, and what can be done to it from outside.
+//! Starts, signals and stops one process of a test cluster.
 //!
-//! It keeps the command it was started with, so that it can be started again as the same node. Its output goes to a
-//! file that all its lives share. Dropping it kills it.
+//! The command line is kept, so that the process can restart as the same node. All of its runs append to one log file.
+//! Dropping a [`Process`] kills it.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -12,10 +12,10 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use conclave_workload::patience::{POLL, READY_WITHIN};
 
-/// SIGTERM, then the process has this long to hand over and end.
+/// Time that a process has after SIGTERM to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
-/// How a process is started.
+/// Command line and environment of a process.
 #[derive(Debug, Clone)]
 pub struct Launch {
     /// The program and its arguments.
@@ -51,13 +51,13 @@ impl Process {
         Ok(())
     }
 
-    /// The same command, with other surroundings at its next start.
+    /// Sets or removes an environment variable for the next start.
     pub fn set_environment(&mut self, key: &str, value: Option<&str>) {
         self.launch.environment.retain(|(known, _)| known != key);
         self.launch.environment.extend(value.map(|value| (key.to_owned(), value.to_owned())));
     }
 
-    /// Another program in this role from its next start on.
+    /// Replaces the binary that precedes `role` in the command line, from the next start on.
     pub fn set_program(&mut self, role: &str, program: &Path) {
         let role = self.launch.command.iter().position(|word| word == role);
         if let Some(word) = role.and_then(|role| self.launch.command.get_mut(role.checked_sub(1)?)) {
@@ -69,13 +69,13 @@ impl Process {
         self.child.as_ref().map(Child::id)
     }
 
-    /// SIGKILL: the process gets no chance to do anything. Returns without waiting for its end: see [`Process::reap`].
+    /// Sends SIGKILL. Does not wait for the process to exit: see [`Process::reap`].
     pub fn kill(&mut self) -> Result<()> {
         self.child.as_mut().with_context(|| format!("{} does not run", self.name))?.kill()?;
         Ok(())
     }
 
-    /// Waits for the end of a process that was killed.
+    /// Waits for a killed process to exit.
     pub fn reap(&mut self) -> Result<ExitStatus> {
         let mut child = self.child.take().with_context(|| format!("{} does not run", self.name))?;
         Ok(child.wait()?)
@@ -86,7 +86,7 @@ impl Process {
         kill_process(Pid::from_child(child), signal).with_context(|| format!("{signal:?} to {}", self.name))
     }
 
-    /// SIGTERM, and waits for the process to end well by itself.
+    /// Sends SIGTERM and waits for the process to exit successfully.
     pub async fn terminate(&mut self) -> Result<()> {
         self.signal(Signal::TERM)?;
         let until = Instant::now() + STOP_WITHIN;
@@ -118,7 +118,7 @@ impl Process {
         Ok(self.log())
     }
 
-    /// Its status, if it was started and has ended by itself; it does not run from then on.
+    /// Returns the exit status if the process has exited by itself, and marks the process as not running.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
         let Some(child) = &mut self.child else { return Ok(None) };
         let status = child.try_wait()?;
@@ -128,7 +128,7 @@ impl Process {
         Ok(status)
     }
 
-    /// What it has printed in all its lives.
+    /// Returns the output of all runs of the process.
     pub fn log(&self) -> String {
         let bytes = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -138,7 +138,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // A paused process is killed too; neither call can fail for a child of ours.
+            // SIGKILL also ends a paused process. Neither call can fail for our own child.
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -1,10 +1,10 @@
-//! How long a stream of events stood still at most.
+//! Measures the longest gap in a stream of events.
 
 use std::time::{Duration, Instant};
 
 use std::sync::{Mutex, PoisonError};
 
-/// Notes events and remembers the longest time between two.
+/// Counts events and records the longest time between two of them.
 #[derive(Debug)]
 pub struct Progress {
     state: Mutex<State>,
@@ -15,19 +15,19 @@ struct State {
     began: Instant,
     last: Instant,
     longest: Duration,
-    /// When the longest gap began, since the watch began.
+    /// Start of the longest gap, relative to the start of the measurement.
     longest_at: Duration,
     events: u64,
 }
 
 impl Progress {
-    /// Begins to watch now: the time to the first event counts too.
+    /// Starts measuring now. The time until the first event counts as a gap.
     pub fn begin() -> Progress {
         let (began, none) = (Instant::now(), Duration::ZERO);
         Progress { state: Mutex::new(State { began, last: began, longest: none, longest_at: none, events: 0 }) }
     }
 
-    /// Notes so many events now.
+    /// Records `events` events at the current time.
     pub fn note(&self, events: u64) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();

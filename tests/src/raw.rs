@@ -1,6 +1,6 @@
-//! A client without manners: any authorization, any bytes, any order of frames.
+//! A gRPC client without validation, which sends any authorization, any bytes and any order of frames.
 //!
-//! The proper client refuses most of what this one sends before it leaves; here the cluster has to.
+//! The regular client rejects most such input locally. This client tests that the cluster rejects it too.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, BufMut, Bytes};
@@ -16,12 +16,13 @@ use tonic::metadata::{BinaryMetadataValue, MetadataMap};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
-/// Most bytes of an answer that a test reads.
+/// Maximum size of a response that a test reads.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
-/// Frames that may wait to be sent: more than any window, so that a test need not wait for the cluster to read.
+/// Capacity of the outgoing frame queue. It exceeds any flow-control window, so that a test never waits for the cluster
+/// to read.
 const FRAMES_WAITING: usize = 4_096;
 
-/// One connection; what is derived from it shares it.
+/// One connection. Clients derived from it with the `with_` methods share the connection.
 #[derive(Debug, Clone)]
 pub struct RawClient {
     channel: Channel,
@@ -36,47 +37,47 @@ impl RawClient {
         Ok(RawClient { channel, metadata: MetadataMap::new() })
     }
 
-    /// The same connection with this `authorization`.
+    /// Returns a client on the same connection with this `authorization` header.
     pub fn with_authorization(&self, authorization: &str) -> Result<RawClient> {
         let mut metadata = MetadataMap::new();
         metadata.insert("authorization", authorization.parse().context("authorization")?);
         Ok(RawClient { channel: self.channel.clone(), metadata })
     }
 
-    /// The same connection with this token.
+    /// Returns a client on the same connection with this bearer token.
     pub fn with_token(&self, token: &str) -> Result<RawClient> {
         self.with_authorization(&format!("Bearer {token}"))
     }
 
-    /// The same connection and headers with one more.
+    /// Returns a copy of this client with one more text header.
     pub fn with_text(&self, key: &'static str, value: &str) -> Result<RawClient> {
         let mut other = self.clone();
         other.metadata.insert(key, value.parse().with_context(|| format!("{key}: {value:?}"))?);
         Ok(other)
     }
 
-    /// The same connection and headers with one more, whose key ends in `-bin`.
+    /// Returns a copy of this client with one more binary header, whose key must end in `-bin`.
     pub fn with_binary(&self, key: &'static str, value: &[u8]) -> RawClient {
         let mut other = self.clone();
         other.metadata.insert_bin(key, BinaryMetadataValue::from_bytes(value));
         other
     }
 
-    /// Calls `service/method` of the public package with these messages, of which there should be one.
+    /// Calls a unary `service/method` of the public API. A valid call has exactly one request message.
     pub async fn call(&self, method: &str, messages: Vec<Bytes>) -> Result<Bytes, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(futures::stream::iter(messages));
         Ok(grpc.client_streaming(request, path(method)?, AsBytes).await?.into_inner())
     }
 
-    /// Calls a method that answers with a stream. What is not read of it waits at the other end.
+    /// Calls a server-streaming method. Responses that the test does not read stay queued at the server.
     pub async fn stream(&self, method: &str, message: Bytes) -> Result<Streaming<Bytes>, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(message);
         Ok(grpc.server_streaming(request, path(method)?, AsBytes).await?.into_inner())
     }
 
-    /// The first answer of any method, which may have more of them.
+    /// Calls any method, unary or streaming, and returns its first response.
     pub async fn first(&self, method: &str, messages: Vec<Bytes>) -> Result<Option<Bytes>, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(futures::stream::iter(messages));
@@ -128,29 +129,29 @@ impl RawSession {
         self.send_bytes(frame.encode_to_vec());
     }
 
-    /// Into a stream that has ended it goes nowhere.
+    /// Sends raw bytes as a frame. The frame is discarded if the stream has ended.
     pub fn send_bytes(&mut self, frame: impl Into<Bytes>) {
         let sent = self.frames.try_send(frame.into());
         assert!(sent.is_ok() || self.frames.is_closed(), "more than {FRAMES_WAITING} frames wait");
     }
 
-    /// Asks for a subscription under a number.
+    /// Sends a subscribe request with the given subscription id.
     pub fn subscribe(&mut self, sequence: u64, subscription: u64, subscribe: Subscribe) {
         let body = Some(client_frame::Body::Subscribe(subscribe));
         self.send(&ClientFrame { sequence, subscription, body, ..Default::default() });
     }
 
-    /// Sends a request with its sequence.
+    /// Sends a request with the given sequence number.
     pub fn ask(&mut self, sequence: u64, body: client_frame::Body) {
         self.send(&ClientFrame { sequence, body: Some(body), ..Default::default() });
     }
 
-    /// Says that there will be no more frames.
+    /// Closes the sending side of the stream.
     pub fn finish(&mut self) {
         self.frames.close_channel();
     }
 
-    /// The next frame; none when the stream ended well.
+    /// Returns the next frame, or `None` if the stream ended with status OK.
     pub async fn next(&mut self) -> Result<Option<ServerFrame>, Status> {
         match self.replies.message().await? {
             Some(frame) => Ok(Some(ServerFrame::decode(frame).map_err(|error| Status::internal(error.to_string()))?)),
@@ -158,13 +159,13 @@ impl RawSession {
         }
     }
 
-    /// The reply to a frame, which must be the next one.
+    /// Reads the next frame, which must be the reply to `sequence`.
     pub async fn reply(&mut self, sequence: u64) -> Result<Result<Reply, ClientError>> {
         let frame = self.next().await?.context("the stream ended instead of a reply")?;
         reply_of(frame, sequence)
     }
 
-    /// The reply to a frame, which must be the next one but for events of subscriptions.
+    /// Skips subscription events and reads the next frame, which must be the reply to `sequence`.
     pub async fn reply_among_events(&mut self, sequence: u64) -> Result<Result<Reply, ClientError>> {
         loop {
             let frame = self.next().await?.context("the stream ended instead of a reply")?;
@@ -175,7 +176,7 @@ impl RawSession {
         }
     }
 
-    /// Reads to the stream's end and returns its status, which must be a refusal.
+    /// Reads to the end of the stream and returns its status, which must be an error.
     pub async fn refusal(&mut self) -> Result<ClientError> {
         loop {
             match self.next().await {
@@ -195,7 +196,7 @@ fn reply_of(frame: ServerFrame, sequence: u64) -> Result<Result<Reply, ClientErr
     }
 }
 
-/// Messages as the bytes they are.
+/// A gRPC codec that passes messages through as raw bytes.
 #[derive(Debug, Clone, Copy, Default)]
 struct AsBytes;
 

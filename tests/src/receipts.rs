@@ -1,8 +1,8 @@
-//! A queue whose sender remembers what was acknowledged.
+//! A queue sender that records which items were acknowledged, and checks the queue against that record.
 //!
-//! Items are sent one after the other, each with a request id and until it is acknowledged. So in the end the queue must
-//! hold exactly the items that were sent: one that is missing was lost, one that is there twice was applied twice, and
-//! one that nobody sent is a phantom.
+//! Items are sent one at a time, each with a request id, and retried until acknowledged. So in the end the queue must
+//! hold exactly the items that were sent. A missing item was lost, a duplicate was applied twice, and an item that was
+//! never sent is a phantom.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,11 +22,11 @@ use crate::cluster::Cluster;
 use crate::promise;
 use conclave_workload::patience::{POLL, eventually};
 
-/// Longer than any fault of a test.
+/// Time for which a request is retried. Longer than any fault that a test injects.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(60);
-/// One attempt to send, after which the same request is sent again.
+/// Timeout of one attempt, after which the same request is sent again.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// Items of one answer.
+/// Maximum number of items per receive.
 const PAGE: u32 = 64;
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub struct Receipts {
     sent: Vec<Bytes>,
 }
 
-/// Receipts of items that are being sent.
+/// Handle of a background task that keeps sending items.
 pub struct Sending {
     acknowledged: Arc<AtomicUsize>,
     taken_back: oneshot::Sender<()>,
@@ -45,7 +45,7 @@ pub struct Sending {
 }
 
 impl Sending {
-    /// Waits until so many more items are acknowledged.
+    /// Waits until `items` more items are acknowledged.
     pub async fn progress(&self, items: usize) -> Result<()> {
         let wanted = self.acknowledged.load(Ordering::SeqCst) + items;
         let look = || async {
@@ -56,9 +56,9 @@ impl Sending {
         eventually("acknowledged items", look).await
     }
 
-    /// Finishes the item that is on its way, and returns all receipts.
+    /// Stops sending after the item in flight, and returns all receipts.
     pub async fn take_back(self) -> Result<Receipts> {
-        // A task that failed has closed its end; its error is what comes next.
+        // A failed task has dropped the receiver. The next line returns its error.
         let _ = self.taken_back.send(());
         self.task.await?
     }
@@ -83,7 +83,7 @@ impl Receipts {
         self.sent.len()
     }
 
-    /// Sends so many items, each once the one before is acknowledged.
+    /// Sends `count` items, each after the previous one is acknowledged.
     pub async fn send(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
             self.send_body(format!("item {}", self.sent.len()).into()).await?;
@@ -91,7 +91,7 @@ impl Receipts {
         Ok(())
     }
 
-    /// Sends one item until it is acknowledged.
+    /// Sends one item, retrying until it is acknowledged.
     pub async fn send_body(&mut self, body: Bytes) -> Result<()> {
         let request = self.request(body.clone());
         let until = Instant::now() + ACKNOWLEDGED_WITHIN;
@@ -110,7 +110,7 @@ impl Receipts {
         Ok(())
     }
 
-    /// Sends by itself from now on, until it is taken back.
+    /// Keeps sending in a background task until [`Sending::take_back`] is called.
     pub fn keep_sending(mut self) -> Sending {
         let acknowledged = Arc::new(AtomicUsize::new(self.sent.len()));
         let (taken_back, mut stop) = oneshot::channel::<()>();
@@ -125,7 +125,7 @@ impl Receipts {
         Sending { acknowledged, taken_back, task }
     }
 
-    /// Makes one attempt to send one item; whether it was acknowledged in time.
+    /// Makes one attempt to send one item. Returns true if it was acknowledged in time.
     pub async fn try_send(&mut self, body: Bytes, within: Duration) -> bool {
         let request = self.request(body.clone());
         let acknowledged = matches!(timeout(within, self.client.send_items(request)).await, Ok(Ok(_)));
@@ -141,8 +141,8 @@ impl Receipts {
         SendItemsRequest { parent: self.queue.clone(), items, request_id, ..Default::default() }
     }
 
-    /// Receives all that the queue holds and compares it with what was acknowledged. Items in `unknown` may be there
-    /// or not: nobody was told what became of them.
+    /// Receives all items in the queue and compares them with the acknowledged ones. Items in `unknown` may be present
+    /// or absent, because their sends got no response.
     pub async fn settle(self, unknown: &[Bytes]) -> Result<()> {
         let held: Vec<Bytes> = self.receive_all().await?.into_iter().map(|delivery| delivery.body).collect();
         for (number, body) in self.sent.iter().enumerate() {
@@ -166,7 +166,7 @@ impl Receipts {
             if page.is_empty() {
                 break;
             }
-            // A queue lends only so many at once, and a fast machine has sent more.
+            // Ack each page: a queue limits the number of leased items, and a fast machine sends more than that.
             self.ack_page(number, &page).await?;
             deliveries.extend(page);
         }
@@ -194,7 +194,7 @@ impl Receipts {
         }
     }
 
-    /// One answer's worth; the same however often it is asked for.
+    /// Receives one page of items. Retries return the same page, because they use the same request id.
     async fn receive_page(&self, number: u32) -> Result<Vec<Delivery>> {
         let request = ReceiveItemsRequest {
             parent: self.queue.clone(),

@@ -1,9 +1,9 @@
-//! A site: a cluster of real processes, and the disks, wires and clocks that it stands on, each of which can fail.
+//! A site is a cluster of real processes together with its disks, network and clocks, each of which can be made to
+//! fail.
 //!
-//! [`Cluster`] is the processes and what can be done to them; a site puts them on images, in network namespaces and
-//! under clocks of their own, as its [`Layout`] says. A test whose site has any of these runs [`enclosed()`], so that
-//! nothing of it is left behind. [`damage`] is for the files of a host that does not run. [`supervision`] is who starts
-//! a host again when it has ended by itself.
+//! [`Cluster`] controls the processes. A site gives them their own disk images, network namespaces and clocks, as its
+//! [`Layout`] specifies. A test whose site has any of these runs in [`enclosed()`], so that nothing is left behind.
+//! [`damage`] corrupts the files of a stopped host. [`supervision`] restarts a host that has exited by itself.
 
 pub mod clock;
 pub mod damage;
@@ -31,31 +31,31 @@ use conclave_workload::patience::POLL;
 
 pub use self::enclosed::{Need, enclosed};
 
-/// What hosts keep their data on.
+/// Storage for the hosts' data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disks {
     /// Folders of the machine's own disk.
     Shared,
-    /// An image of this size each.
+    /// One disk image of this size per host.
     Images { mib: u64 },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wires {
     Loopback,
-    /// A network namespace a host.
+    /// One network namespace per host.
     Namespaces,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clocks {
-    /// The machine's.
+    /// All hosts use the machine's clock.
     Shared,
-    /// A clock a host that can be set.
+    /// One adjustable clock per host.
     OfTheirOwn,
 }
 
-/// Of what a site is built.
+/// Configuration of a site: its size and its kinds of disks, network and clocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Layout {
     pub hosts: usize,
@@ -65,23 +65,23 @@ pub struct Layout {
     pub clocks: Clocks,
 }
 
-/// Size of a host's disk, of which its image takes up what is written. After a full disk RocksDB goes on by itself only once
-/// 64 GiB are free, which smaller disks never have.
+/// Size of a host's disk. The image is sparse. After a full disk, RocksDB resumes by itself only when 64 GiB are free,
+/// which never happens on a smaller disk.
 pub const IMAGE_MIB: u64 = 80 << 10;
 
 impl Layout {
-    /// Everything shared: processes alone can be killed and paused, and files damaged.
+    /// Returns a layout with shared disk, network and clock. It supports only kills, pauses and file damage.
     pub fn plain(hosts: usize, shards: u16) -> Layout {
         Layout { hosts, shards, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::Shared }
     }
 
-    /// All that can fail can be made to fail.
+    /// Returns a layout that supports every kind of fault.
     pub fn full(hosts: usize, shards: u16) -> Layout {
         let disks = Disks::Images { mib: IMAGE_MIB };
         Layout { hosts, shards, disks, wires: Wires::Namespaces, clocks: Clocks::OfTheirOwn }
     }
 
-    /// What the machine must allow for it.
+    /// Returns the machine capabilities that this layout requires.
     pub fn needs(&self) -> Vec<Need> {
         let disks = matches!(self.disks, Disks::Images { .. }).then_some(Need::Images);
         let wires = matches!(self.wires, Wires::Namespaces).then_some(Need::Wires);
@@ -90,7 +90,7 @@ impl Layout {
     }
 }
 
-/// Fields are dropped in this order: processes end before what they stand on.
+/// Fields are dropped in this order, so the processes end before their disks, network and clocks are removed.
 pub struct Site {
     cluster: Cluster,
     supervisor: Supervisor,
@@ -98,7 +98,7 @@ pub struct Site {
     network: Option<Network>,
     clocks: Vec<Clock>,
     data: Vec<PathBuf>,
-    /// What was damaged on which host, as long as it may be there unnoticed.
+    /// File damage that may still be undetected, with the index of its host.
     damages: Vec<(usize, Damage)>,
     _folder: TempDir,
 }
@@ -109,7 +109,7 @@ impl Site {
         Site::start_with(layout, &[])
     }
 
-    /// The same, with hosts that find this in their environment: options that a test needs at other values.
+    /// Like [`Site::start`], but sets environment variables for the hosts, to override options.
     pub fn start_with(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
         Site::start_on(layout, |_, mut place| {
             place.environment.extend(owned(environment));
@@ -117,8 +117,7 @@ impl Site {
         })
     }
 
-    /// The same with hosts that can be made to fail from inside, see [`crate::faults`]. They find this in their
-    /// environment.
+    /// Like [`Site::start_with`], but the hosts run the fault-injection build, see [`crate::faults`].
     pub fn start_with_faults(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
         let binary = faults_binary()?;
         Site::start_on(layout, |_, mut place| {
@@ -127,7 +126,7 @@ impl Site {
         })
     }
 
-    /// The same with hosts in the places that `furnish` makes of those that the layout gives them.
+    /// Like [`Site::start`], but `furnish` may change the launch settings of each host.
     pub fn start_on(layout: Layout, furnish: impl Fn(usize, Place) -> Result<Place>) -> Result<Site> {
         let folder = tempfile::tempdir()?;
         let each = || (0..layout.hosts).map(|index| (index, format!("host-{index}")));
@@ -161,7 +160,7 @@ impl Site {
         Ok(Site { cluster, supervisor, disks, network, clocks, data, damages: Vec::new(), _folder: folder })
     }
 
-    /// The processes: addresses, tokens, clients, leaders, logs, SIGKILL and SIGSTOP.
+    /// Returns the cluster, which gives access to addresses, tokens, clients, leaders, logs and signals.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
@@ -179,23 +178,22 @@ impl Site {
         self.cluster.start_host(host)
     }
 
-    /// SIGKILL. One that has ended by itself in the meantime is as dead, and stays so.
+    /// Kills a host with SIGKILL. A host that has already exited counts as killed and is not restarted.
     pub fn kill_host(&mut self, host: usize) -> Result<()> {
         self.kill_running(&[host])
     }
 
-    /// Starts again what has ended by itself since the last call, as an orchestrator would, and says what that was.
+    /// Restarts hosts that have exited by themselves, as an orchestrator would. Returns the exits since the last call.
     pub fn supervise(&mut self) -> Result<Vec<Ending>> {
         self.supervisor.look(&mut self.cluster)
     }
 
-    /// Every end of a host that nobody caused by a signal of ours.
+    /// Returns all host exits that were not caused by a signal from the test.
     pub fn endings(&self) -> &[Ending] {
         self.supervisor.endings()
     }
 
-    /// Waits until every replica is there and has what the others have, and starts hosts again meanwhile. Returns how
-    /// long that took.
+    /// Waits until every replica exists and has caught up, restarting hosts meanwhile. Returns the time that took.
     pub async fn become_whole(&mut self, within: Duration) -> Result<Duration> {
         let began = Instant::now();
         loop {
@@ -210,26 +208,26 @@ impl Site {
         }
     }
 
-    /// Cuts the power of these hosts: what they had not synced is gone. Their disks are whole and mounted afterwards, and
-    /// the hosts are not started.
+    /// Cuts the power of these hosts, which discards their unsynced writes. Their disks are remounted, but the hosts
+    /// are not started.
     pub fn cut_power(&mut self, hosts: &[usize]) -> Result<()> {
         shut_down(&self.disks_of(hosts)?)?;
         self.kill_running(hosts)?;
         self.disks_of(hosts)?.into_iter().try_for_each(Disk::mount_again)
     }
 
-    /// From now on every call of the host to its disk fails with EIO. The host goes on, if it can.
+    /// Makes all further disk I/O of the host fail with EIO. The host is not killed.
     pub fn fail_disk(&mut self, host: usize) -> Result<()> {
         shut_down(&self.disks_of(&[host])?)
     }
 
-    /// Makes a failed disk whole again, with what was synced on it. The host is killed if it runs, and not started.
+    /// Remounts a failed disk with the data that was synced. The host is killed if it is running, and is not restarted.
     pub fn mend_disk(&mut self, host: usize) -> Result<()> {
         self.kill_running(&[host])?;
         self.disk(host)?.mount_again()
     }
 
-    /// Takes all space on the host's disk that is left. What the host gives back is taken by the next call.
+    /// Fills the free space on the host's disk. Call it again to fill space that the host has freed since.
     pub fn fill_disk(&self, host: usize) -> Result<()> {
         self.disk(host)?.fill()
     }
@@ -238,8 +236,8 @@ impl Site {
         self.disk(host)?.free()
     }
 
-    /// Damages a file of a host that does not run; none when it has no such file. A flipped bit that another host has not
-    /// read by now is flipped back first: two hosts damaged at once are not what three replicas promise to survive.
+    /// Damages a file of a stopped host. Returns `None` if the host has no such file. First reverts any flipped bit
+    /// that remains on another host, because three replicas are not guaranteed to survive damage on two hosts at once.
     pub fn damage(&mut self, host: usize, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
         ensure!(!self.cluster.is_host_running(host), "host {host} runs: its files are not to be touched");
         for (_, hidden) in self.damages.extract_if(.., |(damaged, _)| *damaged != host) {
@@ -255,17 +253,17 @@ impl Site {
         &self.data[host]
     }
 
-    /// The wires between the hosts, to be cut.
+    /// Returns the network between the hosts, for creating partitions.
     pub fn network(&self) -> Result<&Network> {
         self.network.as_ref().context("this site has no network of its own")
     }
 
-    /// Ends all cuts of the network.
+    /// Heals all network partitions.
     pub fn heal(&self) -> Result<()> {
         self.network()?.heal()
     }
 
-    /// Sets one host's wall clock to so many seconds before or after the right time.
+    /// Offsets one host's wall clock from the real time by `seconds`, which may be negative.
     pub fn jump_clock(&self, host: usize, seconds: i64) -> Result<()> {
         self.clocks.get(host).context("this host has no clock of its own")?.set(seconds)
     }
@@ -300,7 +298,7 @@ fn place_of(index: usize, data: &Path, network: Option<&Network>, clock: Option<
     Ok(Place { address, data: data.to_owned(), inside, environment, ..Place::default() })
 }
 
-/// Beyond loopback a node wants to be told that nobody else listens on that network.
+/// Returns the setting that a node requires to listen without TLS on an address other than loopback.
 fn insecure(role: &str) -> Vec<(String, String)> {
     vec![(format!("CONCLAVE_{role}_INSECURE"), "true".to_owned())]
 }

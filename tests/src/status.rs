@@ -1,4 +1,4 @@
-//! What hosts say of their replicas, asked as an operator would.
+//! Queries the status of the hosts' replicas through the admin API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,9 +14,10 @@ use tonic::transport::Endpoint;
 
 use crate::cluster::{CLUSTER_TOKEN, Cluster};
 
-/// One answer of a host that runs.
+/// Timeout of a status request to a running host.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Followers learn of a commit up to 100 ms after the leader, so under load they are never level with it at one moment.
+/// Time allowed for followers to catch up. They learn of a commit up to 100 ms after the leader, so under load they
+/// always lag.
 const FOLLOWERS_APPLY_WITHIN: Duration = Duration::from_millis(250);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -32,11 +33,13 @@ pub async fn of_host(cluster: &Cluster, host: usize) -> Result<GetHostStatusResp
     tokio::time::timeout(ANSWER_WITHIN, ask).await.context("no answer")?
 }
 
-/// Whether every replica that the table lists is there under its id, is well, has a vote and has applied what any other
-/// had applied when it was asked, the metadata group's too; whether nobody else has a vote; and whether every group is
-/// led. The error says what is not.
+/// Checks that all Raft groups, including the metadata group, are fully replicated. The error names the failed
+/// condition:
+/// - Every replica in the cluster table exists under its id, is running and is a voter.
+/// - Every replica has applied all entries that any replica had applied when the check began.
+/// - No group has other voters, and every group has a leader.
 pub async fn whole(cluster: &Cluster) -> Result<()> {
-    // How far each group had come somewhere, then how far each replica is now: none may be behind what was there before.
+    // First read the highest applied index of each group, then require every replica to reach it.
     let reached = furthest(&groups(cluster).await?);
     let deadline = Instant::now() + FOLLOWERS_APPLY_WITHIN;
     loop {
@@ -57,7 +60,7 @@ async fn all_agree(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> R
     agree(&table.meta_replicas, None, &now, reached).context("the metadata group")
 }
 
-/// Where the log of the only shard ends, by the host that has most of it.
+/// Returns the highest last log index of the only shard across all hosts.
 pub async fn log_end(cluster: &Cluster) -> Result<u64> {
     let mut end = 0;
     for host in 0..cluster.hosts() {
@@ -67,7 +70,8 @@ pub async fn log_end(cluster: &Cluster) -> Result<u64> {
     Ok(end)
 }
 
-/// Whether these hosts have purged their log of the only shard past an index: who ends there needs a snapshot.
+/// Returns true if these hosts have purged the only shard's log past `index`, so that a replica at `index` needs a
+/// snapshot.
 pub async fn have_purged_past(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {
     for host in hosts {
         if only_shard(cluster, *host).await?.purged_index.is_none_or(|purged| purged <= index) {
@@ -83,7 +87,7 @@ async fn only_shard(cluster: &Cluster, host: usize) -> Result<ShardStatus> {
     Ok(shard)
 }
 
-/// The replicas of each group by node; none is the metadata group.
+/// Replica statuses by shard and node. The key `None` is the metadata group.
 type Groups = BTreeMap<Option<u32>, BTreeMap<NodeUuid, ShardStatus>>;
 
 async fn groups(cluster: &Cluster) -> Result<Groups> {

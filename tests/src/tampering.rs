@@ -1,6 +1,7 @@
-//! A wire that changes what it carries: a proxy in front of a host, which flips bits in bodies that it recognises.
+//! A TCP proxy in front of a host that flips bits in marked message bodies.
 //!
-//! The checksum of TCP misses about one damaged segment in 65,536; a switch or a card with bad memory damages many.
+//! The TCP checksum misses about one damaged segment in 65,536, and a switch or network card with bad memory damages
+//! many.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,14 +12,14 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// What bodies hold that may be tampered with.
+/// Marker bytes that identify a body for the proxy to corrupt.
 pub const MARK: &[u8] = b"genuine";
-/// Read at once.
+/// Size of the proxy's read buffer.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// The proxy. It ends when it is dropped.
 pub struct Tampering {
-    /// Bodies that are still to be changed, and those that were.
+    /// Number of bodies still to corrupt. `changed` counts those already corrupted.
     left: Arc<AtomicU64>,
     changed: Arc<AtomicU64>,
     _accepting: JoinSet<()>,
@@ -36,7 +37,7 @@ impl Tampering {
         Ok(Tampering { left, changed, _accepting: accepting })
     }
 
-    /// Changes the next so many bodies on their way to the host.
+    /// Corrupts the next `bodies` marked bodies on their way to the host.
     pub fn change(&self, bodies: u64) {
         self.left.store(bodies, Ordering::SeqCst);
     }
@@ -51,9 +52,9 @@ async fn accept(listener: TcpListener, host: String, left: Arc<AtomicU64>, chang
     while let Ok((peer, _)) = listener.accept().await {
         let (host, left, changed) = (host.clone(), left.clone(), changed.clone());
         connections.spawn(async move {
-            // A host that is down refuses; so does the proxy then, by closing.
+            // If the host is down, the proxy closes the incoming connection.
             let Ok(host) = TcpStream::connect(host).await else { return };
-            // Without a pause between a small frame and the next, as the hosts have it among themselves.
+            // Disable Nagle's algorithm, as hosts do on their own connections.
             let _ = (peer.set_nodelay(true), host.set_nodelay(true));
             let (from_peer, to_peer) = peer.into_split();
             let (from_host, to_host) = host.into_split();
@@ -65,7 +66,7 @@ async fn accept(listener: TcpListener, host: String, left: Arc<AtomicU64>, chang
     }
 }
 
-/// Carries bytes until either side has had enough.
+/// Forwards bytes until either side closes the connection.
 async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, change: impl Fn(&mut [u8])) {
     let mut piece = vec![0; PIECE_BYTES];
     while let Ok(length @ 1..) = from.read(&mut piece).await {
@@ -76,7 +77,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, change: impl Fn(
     }
 }
 
-/// Flips a bit in each mark while there are bodies left to change. A mark that two pieces share is missed.
+/// Flips a bit in each marker until `left` reaches zero. A marker split across two reads is missed.
 fn tamper(piece: &mut [u8], left: &AtomicU64, changed: &AtomicU64) {
     let mut at = 0;
     while let Some(found) = piece[at..].windows(MARK.len()).position(|window| window == MARK) {

@@ -1,13 +1,13 @@
-//! Everything that can fail fails at random, several things at once, while the load runs; then all is healed, read back
-//! and judged.
+//! The torture test: injects random, overlapping faults under load, then heals them, reads all data back and checks the
+//! history.
 //!
-//! A seed decides what fails, whom it hits and for how long; what the processes make of it is theirs, so a seed repeats a
-//! run in kind and not in every detail. Majorities and all hosts fail too, because what was acknowledged must survive
-//! that. Only damage keeps to its limits: a store is not damaged while another is being rebuilt, since whoever loses a
-//! majority of copies has lost them.
+//! A seed determines the faults, their hosts and their durations. Process timing is not deterministic, so a seed
+//! repeats a run only approximately. Faults also hit a majority or all hosts, because acknowledged writes must survive
+//! that. Only file damage is restricted: no store is damaged while another is being rebuilt, because losing a majority
+//! of copies loses data.
 //!
-//! [`schedule`] says what fails next, [`stage`] makes it so, [`outage`] reads from the history how long whom it hurt,
-//! [`report`] writes it down.
+//! [`schedule`] chooses the next fault, [`stage`] injects it, [`outage`] computes outage times from the history, and
+//! [`report`] formats the result.
 
 pub mod kind;
 pub mod outage;
@@ -31,23 +31,23 @@ use report::Summary;
 use schedule::Schedule;
 use stage::Stage;
 
-/// Rooms of the load: with four shards most of them have one.
+/// Number of rooms under load. With four shards, most shards get a room.
 const ROOMS: usize = 4;
 const PARTICIPANTS: usize = 4;
-/// The load alone, before the first fault and after the last.
+/// Time without faults at the start and at the end of a run.
 const CALM: Duration = Duration::from_secs(4);
-/// How often the stage is looked at: what has ended, what is to be healed, what fails next.
+/// Interval at which the test checks for exited hosts, faults to heal and the next fault.
 const LOOK: Duration = Duration::from_millis(100);
-/// Seconds for which one fault may be expected, whatever is drawn: a run with fewer proves too little.
+/// A run must average at least one fault per this many seconds. A run with fewer proves too little.
 const SECONDS_PER_FAULT: u64 = 8;
-/// Sends of the largest items while a disk is full: about twice what a segment of a host's log holds. The next segment needs
-/// space for the tables of this one.
+/// Number of sends of the largest items while a disk is full: about twice the size of a log segment. Starting the next
+/// segment needs space for the SST files of the current one.
 const SENDS_ON_A_FULL_DISK: u32 = 24;
-/// Large items that a minute must bring at least.
+/// Minimum number of large items per minute.
 const LARGE_ITEMS_PER_MINUTE: u64 = 10;
-/// Seconds for which one full disk may be expected, and one that is followed by a kill.
+/// A run must have one full disk, and one full disk followed by a kill, per this many seconds.
 const SECONDS_PER_FULL_DISK: u64 = 300;
-/// Operations of each kind that a second of the load must bring at least, in spite of the faults.
+/// Minimum number of operations of each kind per second, despite the faults.
 const OPERATIONS_PER_SECOND: u64 = 2;
 
 #[derive(Debug, Clone)]
@@ -55,13 +55,14 @@ pub struct Options {
     pub lasts: Duration,
     pub seed: u64,
     pub layout: Layout,
-    /// Where the summary goes, if anywhere.
+    /// File for the summary, if any.
     pub report: Option<PathBuf>,
-    /// Where a history goes that was not accepted.
+    /// Folder for the history of a failed run.
     pub histories: PathBuf,
 }
 
-/// One run. An error says which invariant is broken, or that too little happened, or that the cluster did not come back.
+/// Runs the torture test once. Fails if an invariant is violated, too few events occurred, or the cluster did not
+/// recover.
 pub async fn run(options: Options) -> Result<()> {
     let site = Site::start(options.layout)?;
     let clients = clients(&site).await?;
@@ -85,7 +86,7 @@ pub async fn run(options: Options) -> Result<()> {
     Ok(())
 }
 
-/// What must have happened in a run.
+/// Returns the minimum numbers of operations and faults that a run must contain.
 fn demand(seconds: u64, layout: &Layout) -> Demand {
     let demand = Demand::new(seconds * OPERATIONS_PER_SECOND)
         .faults_in_all(seconds / SECONDS_PER_FAULT)
@@ -94,7 +95,7 @@ fn demand(seconds: u64, layout: &Layout) -> Demand {
     full_disks.fold(demand, |demand, kind| demand.and(&kind.to_string(), seconds / SECONDS_PER_FULL_DISK))
 }
 
-/// Lets things fail until the time is over, then heals all of them.
+/// Injects faults until the time is over, then heals all of them.
 async fn act(stage: &mut Stage, mut schedule: Schedule, workload: &mut Workload, lasts: Duration) -> Result<()> {
     let end = Instant::now() + lasts;
     let mut next = Instant::now() + CALM;

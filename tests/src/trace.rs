@@ -1,7 +1,7 @@
-//! Recorded editing traces: what real people typed, edit by edit.
+//! Loads editing traces: recordings of what real people typed, edit by edit.
 //!
-//! Found through `CONCLAVE_TRACES`. Where that is not set a seeded generator stands in, and says so: it keeps every
-//! property of the test but that the input is real.
+//! `CONCLAVE_TRACES` names their folder. If it is not set, a seeded generator replaces them and a notice is printed.
+//! The tests then check the same properties on synthetic input.
 
 use std::env;
 use std::fs::File;
@@ -12,7 +12,8 @@ use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
 
-/// One edit: at `position` delete so many characters, then insert. Positions count characters; traces are ASCII.
+/// One edit: a position, the number of characters to delete there, and the text to insert. Positions count characters;
+/// traces are ASCII.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patch(pub usize, pub usize, pub String);
 
@@ -40,12 +41,13 @@ pub struct ConcurrentTrace {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthoredEdit {
-    /// The edits of each author that the text holds when this one is made: positions mean that text and no other.
+    /// Number of edits of each author that the text held when this edit was made. The positions refer to exactly that
+    /// text.
     pub after: Vec<usize>,
     pub patches: Vec<Patch>,
 }
 
-/// As it is recorded: a graph in which each edit names the edits that it follows.
+/// File format of a concurrent trace: a graph in which each edit lists its parent edits.
 #[derive(Deserialize)]
 struct Recorded {
     #[serde(rename = "endContent")]
@@ -63,7 +65,7 @@ struct RecordedEdit {
     patches: Vec<Patch>,
 }
 
-/// Loads a trace of several authors by name, or stands in for it with one whose two authors take turns.
+/// Loads a concurrent trace by name. Without `CONCLAVE_TRACES`, generates one with two alternating authors.
 pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
     let Some(path) = path_of(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
@@ -72,7 +74,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
     let recorded: Recorded = serde_json::from_str(&read(&path)?)?;
     ensure!(recorded.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
     let mut authors: Vec<Vec<AuthoredEdit>> = vec![Vec::new(); recorded.authors];
-    // How many edits of each author every edit has behind it, itself included.
+    // For each edit, the number of edits of each author in its causal history, including the edit itself.
     let mut behind: Vec<Vec<usize>> = Vec::with_capacity(recorded.transactions.len());
     for RecordedEdit { parents, agent, patches } in recorded.transactions {
         let mut after = vec![0; authors.len()];
@@ -88,7 +90,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
     Ok(ConcurrentTrace { end: recorded.end, authors })
 }
 
-/// Deals a sequential trace out to two authors, some edits at a time.
+/// Splits a sequential trace between two authors, in alternating runs of edits.
 fn take_turns(trace: Trace) -> ConcurrentTrace {
     const TURN: usize = 20;
     let mut authors = vec![Vec::new(), Vec::new()];
@@ -99,7 +101,7 @@ fn take_turns(trace: Trace) -> ConcurrentTrace {
     ConcurrentTrace { end: trace.end, authors }
 }
 
-/// Loads a trace by name, or stands in for it with a generated one of about as many edits.
+/// Loads a trace by name. Without `CONCLAVE_TRACES`, generates one with `stand_in_edits` edits.
 pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
     let Some(path) = path_of(name) else {
         eprintln!("CONCLAVE_TRACES is not set: a generated trace of {stand_in_edits} edits stands in for {name}");
@@ -122,7 +124,7 @@ fn read(path: &Path) -> Result<String> {
 }
 
 impl From<Trace> for ConcurrentTrace {
-    /// One author alone.
+    /// Converts a sequential trace to a concurrent trace with one author.
     fn from(trace: Trace) -> Self {
         let edits = trace.transactions.into_iter().enumerate();
         let edits = edits.map(|(index, transaction)| AuthoredEdit { after: vec![index], patches: transaction.patches });
@@ -147,7 +149,7 @@ impl Text {
     }
 }
 
-/// Mostly typing, some deleting, by a fixed seed (xorshift).
+/// Generates a trace of mostly inserts and some deletes from a seed (xorshift).
 fn generate(mut seed: u64, edits: usize) -> Trace {
     let mut random = move |below: usize| {
         seed ^= seed << 13;

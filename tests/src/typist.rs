@@ -1,4 +1,4 @@
-//! A client that types a trace into a queue, and clients that take it out again and rebuild the text.
+//! A client that sends an editing trace to a queue, and consumers that receive it and rebuild the text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ use tokio::sync::mpsc;
 use crate::progress::Progress;
 use crate::trace::{Patch, Text, Transaction};
 
-/// Items of one receive.
+/// Maximum number of items per receive.
 const RECEIVE_ITEMS: u32 = 128;
-/// How long one receive waits before it asks again.
+/// Long-poll timeout of one receive.
 const RECEIVE_WAIT: Duration = Duration::from_secs(1);
-/// Long against any fault of a test: an item that comes a second time was not delivered once.
+/// Lease duration. It outlasts any injected fault, so a second delivery of an item is a bug.
 const LEASE: Duration = Duration::from_secs(300);
 
-/// Sends every transaction as one item, as many at once as the session lets through, and checks that each got the next
-/// position.
+/// Sends each transaction as one item, pipelined as far as the session allows, and checks that the positions are
+/// consecutive.
 pub async fn type_in(session: &Session, queue: &str, transactions: &[Transaction], progress: &Progress) -> Result<()> {
     let mut replies = FuturesOrdered::new();
     let mut remaining = transactions.iter();
@@ -58,7 +58,7 @@ fn check_position(got: u64, expected: u64) -> Result<u64> {
     Ok(expected + 1)
 }
 
-/// Receives and acknowledges until told to stop, handing deliveries on. Positions a consumer sees only go up.
+/// Receives and acks items until `stop` is set, and forwards them to `deliveries`. Checks that positions only increase.
 pub async fn consume(
     session: &Session,
     queue: &str,
@@ -79,7 +79,7 @@ pub async fn consume(
             lease: Some(LEASE.try_into()?),
             ..Default::default()
         });
-        // A receive that finds nothing waits; what is acknowledged meanwhile is noted when it is.
+        // A receive on an empty queue blocks, so record ack responses as they arrive in the meantime.
         let mut receive = std::pin::pin!(receive);
         let received = loop {
             tokio::select! {
@@ -114,7 +114,8 @@ fn note_acks(acked: AckDeliveriesResponse, progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-/// Rebuilds the text from deliveries that come in any order between consumers; each position exactly once.
+/// Rebuilds the text from deliveries, which arrive from several consumers in any order. Checks that each position
+/// arrives exactly once.
 pub async fn rebuild(mut deliveries: mpsc::Receiver<Delivery>, count: usize) -> Result<String> {
     let mut text = Text::default();
     let mut early: BTreeMap<u64, Delivery> = BTreeMap::new();
@@ -134,8 +135,8 @@ pub async fn rebuild(mut deliveries: mpsc::Receiver<Delivery>, count: usize) -> 
     Ok(text.as_str().to_owned())
 }
 
-/// Types `transactions` into a queue of its own through one session while `consumers` sessions take them out; returns
-/// the rebuilt text.
+/// Sends `transactions` to a queue through one session while `consumers` sessions receive them. Returns the rebuilt
+/// text.
 pub async fn type_and_rebuild(
     client: &Client,
     room: &str,
@@ -171,7 +172,7 @@ pub async fn type_and_rebuild(
     });
     let text = rebuild(deliveries, count).await;
     stop.store(true, Ordering::Relaxed);
-    // A consumer's or the sender's own error says more than that the text is incomplete.
+    // Report a consumer's or the sender's error first, because it says more than an incomplete text.
     for consumer in consuming {
         consumer.await??;
     }

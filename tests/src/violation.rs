@@ -1,9 +1,9 @@
-//! Broken promises, told apart from tests that could not be carried out.
+//! An error type that distinguishes a violated guarantee from a failure of the test harness.
 //!
-//! A suite that fails proves something only if it says which promise was broken. The mutation check looks for these
-//! words, so a harness that stumbles over a planted bug is not taken for one that caught it.
+//! A failing suite proves something only if it names the violated guarantee. The mutation check looks for this error's
+//! text, so that a harness failure does not count as catching a planted bug.
 
-/// A promise of the product that does not hold.
+/// A violated guarantee of the product.
 #[derive(Debug)]
 pub struct Violation(pub String);
 
@@ -15,7 +15,7 @@ impl std::fmt::Display for Violation {
 
 impl std::error::Error for Violation {}
 
-/// Returns a [`Violation`] from the function unless the promise is kept.
+/// Returns a [`Violation`] from the enclosing function if the condition is false.
 #[macro_export]
 macro_rules! promise {
     ($kept:expr, $($words:tt)+) => {

@@ -1,6 +1,7 @@
-//! The chart, as the real Helm renders it: against the committed manifests, the schemas of Kubernetes and the binary.
+//! Renders the chart with the real Helm, and checks it against the committed manifests, the Kubernetes schemas and the
+//! binary.
 //!
-//! `CONCLAVE_REWRITE=1 cargo xtask test golden_manifests` writes `helm/golden` anew. Nothing here runs in a Kubernetes
+//! `CONCLAVE_REWRITE=1 cargo xtask test golden_manifests` regenerates `helm/golden`. Nothing here runs in a Kubernetes
 //! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,17 +16,17 @@ use conclave_tests::cluster::{CLUSTER_TOKEN, binary};
 use conclave_tests::node::say_skipped;
 use serde_json::{Value, json};
 
-/// Where the packages are, as `cargo xtask test` says it; without it, in `helm/tools`.
+/// Environment variable, set by `cargo xtask test`, that names the folder of the tools. Default: `helm/tools`.
 const FOLDER: &str = "CONCLAVE_CHART";
 const REWRITE: &str = "CONCLAVE_REWRITE";
 /// Sets of values in `helm/conclave/ci`, each with its manifests in `helm/golden`.
 const CASES: [&str; 4] = ["defaults", "small", "tls", "everything"];
 const NAMESPACE: &str = "rooms";
-/// The oldest that the chart is for, and the newest whose schemas there are.
+/// Kubernetes versions to validate against: the oldest that the chart supports, and the newest with available schemas.
 const KUBERNETES: [&str; 2] = ["1.30", "1.37"];
-/// Not part of Kubernetes, so they have no schema there.
+/// Resource kinds that are not part of core Kubernetes and so have no schema.
 const WITHOUT_SCHEMA: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
-/// Options that the chart never sets: the token comes as a file, and every host is a founder.
+/// Options that the chart never sets: the token is passed as a file, and every host is one of the initial hosts.
 const NOT_USED: [&str; 2] = ["cluster.token", "host.join"];
 
 const UNPACK: &str = "
@@ -42,13 +43,13 @@ with open(sys.argv[1], encoding='utf-8') as manifests:
     json.dump([thing for thing in yaml.safe_load_all(manifests) if thing], sys.stdout)
 ";
 
-/// Helm, and a Python that reads YAML and knows the schemas of Kubernetes.
+/// Paths of Helm, and of a Python with YAML support and the Kubernetes schemas.
 struct Kit {
     helm: PathBuf,
     python: PathBuf,
 }
 
-/// The kit of this machine, unless the test is to be skipped.
+/// Returns the installed tools, or reports the test as skipped and returns `None`.
 fn kit(test: &str) -> Option<&'static Kit> {
     static KIT: OnceLock<Result<Kit, String>> = OnceLock::new();
     match KIT.get_or_init(|| Kit::find().map_err(|lack| format!("{lack:#}"))) {
@@ -74,16 +75,16 @@ impl Kit {
         Ok(Kit { helm, python })
     }
 
-    /// The manifests of a release with these arguments.
+    /// Renders the manifests of a release with these arguments.
     fn render(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.helm);
         command.args(["template", "conclave"]).arg(chart()).args(["--namespace", NAMESPACE]);
-        // Whatever clusters there are, none is asked.
+        // Keep Helm from contacting any configured Kubernetes cluster.
         command.env("KUBECONFIG", "/dev/null");
         output(command.args(arguments))
     }
 
-    /// The notes that an installation with these arguments prints. Nothing is installed, and no cluster is asked.
+    /// Returns the notes that an installation with these arguments prints. It is a dry run that contacts no cluster.
     fn notes(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.helm);
         command.args(["install", "conclave"]).arg(chart()).args(["--namespace", NAMESPACE, "--dry-run=client"]);
@@ -92,14 +93,14 @@ impl Kit {
         Ok(printed.split_once("\nNOTES:\n").context("no notes")?.1.to_owned())
     }
 
-    /// What is in a file of manifests.
+    /// Parses a YAML file of manifests.
     fn read(&self, manifests: &Path) -> Result<Vec<Value>> {
         let text = output(Command::new(&self.python).args(["-c", TO_JSON]).arg(manifests))?;
         Ok(serde_json::from_str(&text)?)
     }
 }
 
-/// The workspace of the checkout that runs this, which may not be the one that compiled it.
+/// Returns the workspace root of the checkout that runs the test, which may differ from the one that compiled it.
 fn root() -> PathBuf {
     let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from).join("..")
@@ -117,7 +118,7 @@ fn values(case: &str) -> String {
     chart().join("ci").join(format!("{case}.yaml")).display().to_string()
 }
 
-/// What a command prints; if it fails, all that it says is the error.
+/// Runs a command and returns its stdout. If it fails, the error contains its stderr and stdout.
 fn output(command: &mut Command) -> Result<String> {
     let output = command.stdin(Stdio::null()).output().with_context(|| format!("cannot run {command:?}"))?;
     let said = [&output.stderr, &output.stdout].map(|bytes| String::from_utf8_lossy(bytes).into_owned()).concat();
@@ -153,7 +154,7 @@ fn kubernetes_knows_every_field_of_the_manifests() -> Result<()> {
         let mut command = Command::new(&kit.python);
         command.args(["-m", "kubernetes_validate", "--strict", "-k", version]).arg(golden(case));
         let said = output(&mut command).with_context(|| format!("{case} in Kubernetes {version}"))?;
-        // A kind without a schema is a warning, which is no failure there.
+        // The validator only warns about a kind without a schema, so check its warnings here.
         let has_none = |line: &str| WITHOUT_SCHEMA.iter().any(|kind| line.contains(kind));
         let unknown = said.lines().find(|line| line.contains("WARN") && !has_none(line));
         ensure!(unknown.is_none(), "{case} in Kubernetes {version}: {unknown:?}");
@@ -218,7 +219,7 @@ fn the_notes_name_the_tag_and_warn_of_what_is_missing() -> Result<()> {
     Ok(())
 }
 
-/// The manifests of one kind.
+/// Returns the manifests of one kind.
 fn of_kind<'a>(manifests: &'a [Value], kind: &str) -> Vec<&'a Value> {
     manifests.iter().filter(|thing| thing["kind"] == json!(kind)).collect()
 }
@@ -267,7 +268,7 @@ fn the_chart_has_the_dashboards_of_deploy() -> Result<()> {
 #[test]
 fn an_upgrade_that_reuses_the_values_of_the_first_release_renders() -> Result<()> {
     let Some(kit) = kit("an_upgrade_that_reuses_the_values_of_the_first_release_renders") else { return Ok(()) };
-    // `--reuse-values` takes the defaults of the old chart too, which had none of these.
+    // `--reuse-values` also reuses the old chart's defaults, which had none of these values.
     let later = [
         "global",
         "image.digest",
@@ -297,7 +298,7 @@ fn an_upgrade_that_reuses_the_values_of_the_first_release_renders() -> Result<()
     Ok(())
 }
 
-/// The specifications of all pods that the manifests make.
+/// Returns the specs of all pods that the manifests create.
 fn pods(manifests: &[Value]) -> Vec<&Value> {
     let pod = |thing: &Value| match thing["kind"].as_str() {
         Some("Pod") => Some("/spec"),
@@ -337,7 +338,7 @@ fn every_container_runs_without_rights() -> Result<()> {
     Ok(())
 }
 
-/// The variables of a container as its process gets them in a pod of this name.
+/// Returns a container's environment variables, as resolved in a pod with this name.
 fn environment(container: &Value, pod: &str) -> Result<Vec<(String, String)>> {
     let mut environment = Vec::new();
     for variable in container["env"].as_array().context("no variables")? {
@@ -352,7 +353,7 @@ fn environment(container: &Value, pod: &str) -> Result<Vec<(String, String)>> {
     Ok(environment)
 }
 
-/// The container of a role, and the name of its first pod.
+/// Returns the container that runs a role, and the name of its first pod.
 fn role<'a>(manifests: &'a [Value], role: &str) -> Result<(&'a Value, String)> {
     let is_it = |thing: &&Value| {
         let argument = thing.pointer("/spec/template/spec/containers/0/args/0");
@@ -363,7 +364,8 @@ fn role<'a>(manifests: &'a [Value], role: &str) -> Result<(&'a Value, String)> {
     Ok((&found["spec"]["template"]["spec"]["containers"][0], format!("{name}-0")))
 }
 
-/// All options of the binary, such as `host.listen`. A test of its own holds the sample against the table of options.
+/// Returns all options of the binary, such as `host.listen`, from the sample configuration. Another test checks that
+/// the sample is complete.
 fn options() -> Result<BTreeSet<String>> {
     let sample = fs::read_to_string(root().join("deploy/conclave.toml"))?;
     let (mut section, mut options) = ("", BTreeSet::new());
@@ -411,8 +413,8 @@ fn the_binary_takes_the_settings_of_the_manifests() -> Result<()> {
     fs::write(&token, CLUSTER_TOKEN)?;
     for case in CASES {
         let manifests = kit.read(&golden(case))?;
-        // Each is stopped by the first thing it does with good settings: open a folder where none can be, listen where
-        // this machine is not.
+        // With valid settings, each process fails at its first action: the host cannot open its data folder, and the
+        // gateway cannot bind an address that this machine lacks.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
@@ -428,7 +430,7 @@ fn the_binary_takes_the_settings_of_the_manifests() -> Result<()> {
     Ok(())
 }
 
-/// As much of Kubernetes as a chart looks up, holding what a manifest says.
+/// A mock Kubernetes API server that answers the chart's lookups from a file of manifests.
 struct Installed {
     process: Child,
     address: String,
@@ -446,7 +448,7 @@ impl Installed {
         Ok(installed)
     }
 
-    /// The manifests of an upgrade.
+    /// Renders the manifests of an upgrade against the mock server.
     fn upgrade(&self, kit: &Kit, arguments: &[&str]) -> Result<String> {
         let server = [
             "--dry-run=server",
@@ -461,7 +463,7 @@ impl Installed {
 
 impl Drop for Installed {
     fn drop(&mut self) {
-        // It has no other way to end.
+        // The mock server runs until it is killed.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -479,7 +481,7 @@ fn an_upgrade_keeps_what_a_cluster_cannot_change() -> Result<()> {
     let installed = Installed::start(kit, &manifest)?;
     ensure!(installed.upgrade(kit, &[])? == first, "an upgrade without changes changes something");
     installed.upgrade(kit, &["--set", "gateways.count=5"])?;
-    // Kubernetes keeps this as the 10Gi that it is, and shows it so.
+    // Kubernetes normalises this size to 10Gi, so it is not a change.
     installed.upgrade(kit, &["--set", "hosts.storage.size=10240Mi"])?;
     for (change, named) in [
         ("hosts.count=5", "hosts.count"),

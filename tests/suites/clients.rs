@@ -1,8 +1,8 @@
-//! First steps in the languages people use go on through the loss of a host and of the gateway, and when all packets of
-//! their connections are dropped.
+//! Tests that the example clients in Python, Node, Go and Java survive the loss of a host, the loss of the gateway, and
+//! dropped packets.
 //!
-//! Each program is built by its language's usual tools from the published protos and takes up what it lost by the rule of
-//! `docs/resume.md`, written by hand. In the end it prints what the cluster acknowledged to it and what it received.
+//! Each program is built from the published protos with its language's usual tools, and implements the resume rule of
+//! `docs/resume.md` itself. At the end it prints what the cluster acknowledged and what it received.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -23,28 +23,31 @@ use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-/// Where the built programs are, as `cargo xtask test` says it; without it, in `tests/clients`.
+/// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
+/// `tests/clients`.
 const FOLDER: &str = "CONCLAVE_CLIENTS";
-/// There when `cargo xtask test` had all that a program is built with: then it has to be built, too.
+/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If it exists, the build must
+/// have succeeded.
 const FETCHED: &str = ".fetched";
 const ITEMS: u64 = 600;
-/// Items that were sent when the leader's host is killed, when it is started again, and when the gateway is killed.
+/// Numbers of sent items at which the leader is killed, the leader is restarted, and the gateway is killed.
 const HOST_LOST_AT: u64 = 100;
 const HOST_BACK_AT: u64 = 200;
 const GATEWAY_LOST_AT: u64 = 350;
-/// Items that were sent when the packets are dropped.
+/// Number of sent items at which the test starts dropping packets.
 const PACKETS_LOST_AT: u64 = 100;
-/// Items that a program sends at once.
+/// Number of items that a program sends per request.
 const BATCH: u64 = 10;
 /// Time for a keepalive ping after 10 seconds, 5 seconds without an answer, and a new connection.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(20);
-/// Longer than a program waits for what does not come, so that it can say what that is.
+/// Timeout for a program to exit. It exceeds the program's own timeout, so that the program can report what it waited
+/// for.
 const ENDED_WITHIN: Duration = Duration::from_secs(180);
 
 struct Program {
-    /// Its folder in `tests/clients`, and the room that it makes.
+    /// Name of the program's folder in `tests/clients`, and of the room that it creates.
     language: &'static str,
-    /// Made last by its scripts.
+    /// The file that the build scripts create last.
     built: &'static str,
     command: &'static [&'static str],
 }
@@ -60,19 +63,19 @@ const GO: Program = Program { language: "go", built: "first-steps", command: &["
 const JAVA: Program =
     Program { language: "java", built: "target/first-steps.jar", command: &["java", "-jar", "target/first-steps.jar"] };
 
-/// The line that a program prints at its end.
+/// The JSON line that a program prints when it finishes.
 #[derive(Debug, Deserialize)]
 struct Told {
     item: String,
     document: String,
-    /// Numbers of items whose sending was acknowledged.
+    /// Numbers of the items whose send was acknowledged.
     sent: Vec<u64>,
-    /// Numbers of items whose receipt was acknowledged, as often as that counted.
+    /// Numbers of the items that were received and acked, with one entry per successful ack.
     received: Vec<u64>,
-    /// Numbers of messages that were posted, and that a follower was told.
+    /// Numbers of the posted messages. `followed` holds those that the subscription received.
     posted: Vec<u64>,
     followed: Vec<u64>,
-    /// How many streams its session took.
+    /// Number of streams that the program's session used.
     streams: u64,
 }
 
@@ -105,7 +108,7 @@ impl Program {
         answer.queue.context("an answer without its queue")
     }
 
-    /// Waits until the program has sent so many items.
+    /// Waits until the program has sent `items` items.
     async fn reach(&self, client: &Client, items: u64) -> Result<()> {
         let look = || async {
             let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
@@ -149,7 +152,7 @@ impl Program {
         self.finish(self.start(folder, &address, &token)?, &client, self.lose(&client, cluster)).await
     }
 
-    /// Runs the program at a gateway of its own, so that the watching client keeps its connection.
+    /// Runs the program against a separate gateway, so that the observing client keeps its connection.
     async fn run_with_packet_loss(&self, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
         let cluster = cluster.lock().await;
         let client = cluster.client_with_room("watcher", "other").await?;
@@ -159,7 +162,7 @@ impl Program {
         self.finish(program, &client, self.lose_packets(&client, &gateway.address)).await
     }
 
-    /// Waits for the program's end while `losing` runs, and checks what it prints.
+    /// Waits for the program to exit while `losing` injects faults, and checks the program's output.
     async fn finish(&self, program: Child, client: &Client, losing: impl Future<Output = Result<()>>) -> Result<()> {
         let ending = async {
             let output = timeout(ENDED_WITHIN, program.wait_with_output()).await.context("it does not end")??;
@@ -184,13 +187,13 @@ impl Program {
         promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
         ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
         ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
-        // The second began when the first was lost with its gateway.
+        // Only the gateway's restart may cause a second stream.
         promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
         Ok(())
     }
 }
 
-/// Runs one test, whose name is that of the function that calls this.
+/// Runs one program through the loss of a host and the gateway. `name` is the name of the calling test.
 async fn play(name: &str, program: &'static Program) {
     let folder = match program.folder() {
         Ok(folder) => folder,

@@ -1,12 +1,12 @@
-//! Damaged files: no wrong byte is served, the damaged host mends by itself, and nobody else notices.
+//! Tests damaged files: no wrong byte is served, the damaged host repairs itself, and clients are not affected.
 //!
-//! One host at a time is stopped, damaged and started again. Either the damage does not matter (it hit what is never
-//! read, or what was never synced), or the host condemns its store, begins an empty one and is filled by its peers. That
-//! its replicas are right is shown by the next victim: while that one is down, every write needs the mended host's vote,
-//! and all that was ever acknowledged is read.
+//! One host at a time is stopped, damaged and restarted. Either the damage is harmless, because it hit data that is
+//! never read or was never synced, or the host discards its store and its peers fill an empty one. The next round
+//! verifies the repaired replicas: while the next victim is down, every write needs the repaired host for its quorum,
+//! and all acknowledged data is read back.
 //!
-//! A flipped bit that nobody has read by then is flipped back: two hosts damaged at once are not what three replicas
-//! promise to survive.
+//! A flipped bit that the host has not read by then is reverted, because three replicas are not guaranteed to survive
+//! damage on two hosts at once.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,29 +20,29 @@ use conclave_tests::site::damage::{Damage, Kind, Part, files, store};
 use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::dice::{Dice, seed_of_run};
 
-/// Damages in the test command, at about three seconds each. A report takes 500.
+/// Number of damages in `cargo xtask test`, at about three seconds each. `cargo xtask damage` defaults to 500.
 const DAMAGES: u64 = 60;
 const DAMAGES_VARIABLE: &str = "CONCLAVE_DAMAGES";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
 const ROOMS: usize = 4;
-/// After so many damages a new cluster is taken, or reading everything after each one would take longer and longer.
+/// Number of damages per cluster. Each round reads all data, so rounds would otherwise get slower and slower.
 const DAMAGES_A_CLUSTER: u64 = 30;
-/// Every second cluster keeps so little log that a host is filled by snapshots, of which parts lie on its disk meanwhile.
+/// Settings for every second cluster: a log so short that hosts are rebuilt from snapshots, which creates staged files.
 const SHORT_LOGS: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
-/// What makes those snapshots large enough to be caught half-way: messages of one room, and their size.
+/// Number and size of filler messages, which make a snapshot large enough to be interrupted halfway.
 const STUFFING: usize = 40;
 const STUFFING_BYTES: usize = 200 << 10;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
-/// For a damaged host to be filled again.
+/// Timeout for a damaged host to be rebuilt.
 const MEND_WITHIN: Duration = Duration::from_secs(30);
-/// For the first part of a snapshot to arrive at an empty host.
+/// Timeout for the first part of a snapshot to arrive at an empty host.
 const STAGED_WITHIN: Duration = Duration::from_secs(10);
-/// Far above what a damage takes, beside other work on the machine.
+/// Time budget per damage, far above the normal duration on a busy machine.
 const DAMAGE_WITHIN: Duration = Duration::from_secs(20);
 const START_WITHIN: Duration = Duration::from_secs(120);
-/// Each part of a store is hit at least once in so many damages.
+/// Each part of a store must be damaged at least once per this many damages.
 const PARTS_EVERY: u64 = 12;
 
 const KINDS: [Kind; 3] = [Kind::FlipBit, Kind::FlipBit, Kind::Truncate];
@@ -67,7 +67,7 @@ async fn run(damages: u64) -> Result<()> {
     for part in Part::ALL {
         evidence.require(format!("{part:?} damaged"), damages / PARTS_EVERY);
     }
-    // Snapshots are what every second cluster alone is filled by.
+    // Require fewer of these, because only every second cluster uses snapshots.
     evidence.require(format!("{:?} damaged", Part::Staged), damages / PARTS_EVERY / 4);
     let mut left = damages;
     for environment in [&[][..], &SHORT_LOGS].into_iter().cycle() {
@@ -90,7 +90,7 @@ struct Run<'a> {
     site: &'a mut Site,
     dice: &'a mut Dice,
     evidence: &'a mut Evidence,
-    /// Whether hosts are filled by snapshots.
+    /// True if hosts are rebuilt from snapshots.
     is_staged: bool,
 }
 
@@ -114,7 +114,7 @@ impl Run<'_> {
             self.mend(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
             last = Some(victim);
         }
-        // The last one is put to the test too.
+        // Stop one more host, to verify the last repaired host too.
         let witness = self.another(last);
         self.stop(&mut ledger, witness).await?;
         self.site.start_host(witness)?;
@@ -125,7 +125,7 @@ impl Run<'_> {
         account.check()
     }
 
-    /// Kills a host. While it is gone, the two others must agree on every write, and hold all that was acknowledged.
+    /// Kills a host and checks that the other two accept writes and hold all acknowledged data.
     async fn stop(&mut self, ledger: &mut Ledger, victim: usize) -> Result<()> {
         self.site.kill_host(victim)?;
         let flowed = ledger.flow(FAILOVER_WITHIN).await.with_context(|| format!("without host {victim}"))?;
@@ -134,11 +134,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Damages a host that is stopped, and brings it about that it has what is to be damaged.
+    /// Damages a part of a stopped host's store. First makes the host create that part if it is missing.
     async fn damage(&mut self, ledger: &mut Ledger, victim: usize, part: Part) -> Result<Damage> {
         if files(self.site.data(victim), part)?.is_empty() {
             match part {
-                // Whoever replays a log writes tables.
+                // Replaying the log at startup writes SST files.
                 Part::Table => {
                     self.site.start_host(victim)?;
                     self.site.become_whole(MEND_WITHIN).await?;
@@ -152,7 +152,7 @@ impl Run<'_> {
         self.site.damage(victim, part, kind, self.dice)?.context("the store has no such file")
     }
 
-    /// Makes a stopped host begin an empty store, and stops it when a part of a snapshot lies there.
+    /// Makes a stopped host start an empty store, and kills it once a part of a snapshot is staged.
     async fn stop_while_filled(&mut self, victim: usize) -> Result<()> {
         let empties = self.site.damage(victim, Part::Current, Kind::Truncate, self.dice)?.context("no database")?;
         let before = store(self.site.data(victim))?;
@@ -164,7 +164,7 @@ impl Run<'_> {
                 "no part of a snapshot came within {STAGED_WITHIN:?} of {empties}"
             );
             self.site.supervise()?;
-            // A part lies there for as long as the next one takes to come.
+            // Poll quickly: a staged part exists only until the next one arrives.
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         self.site.kill_host(victim)?;
@@ -172,7 +172,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Starts the damaged host, and sees what becomes of it.
+    /// Starts the damaged host, waits for its recovery, and records the outcome.
     async fn mend(&mut self, ledger: &mut Ledger, victim: usize, damage: &Damage) -> Result<()> {
         let before = store(self.site.data(victim))?;
         let endings = self.site.endings().len();
@@ -205,7 +205,7 @@ fn outcome(site: &Site, victim: usize, before: &Path, endings: usize, is_hidden:
     })
 }
 
-/// Gives one shard a state of some megabytes.
+/// Fills one shard with a few megabytes of state.
 async fn stuff(site: &Site, client: &Client) -> Result<()> {
     site.cluster().client_with_room("writer", "stuffing").await?;
     for _ in 0..STUFFING {

@@ -1,5 +1,5 @@
-//! Recorded papers are typed into documents of four real processes, edit by edit and by as many clients as wrote them,
-//! while the host that leads the room is killed with SIGKILL and comes back.
+//! Replays recorded editing traces into documents on a cluster of four real processes, with one client per author.
+//! Meanwhile the room's leader is killed with SIGKILL and restarted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use conclave_tests::trace::{self, AuthoredEdit, ConcurrentTrace, Trace};
 use conclave_workload::news::{ROOT, described_text};
 use tokio::sync::watch;
 
-/// Longest time that an author may stand still while a host is lost and another takes over.
+/// Maximum time that authors may be blocked during a failover.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
 const PAPER: &str = "drafts/paper.md";
 
@@ -27,7 +27,7 @@ fn by_one_author(trace: Trace) -> ConcurrentTrace {
     ConcurrentTrace { end: trace.end, authors: vec![author] }
 }
 
-/// Types a trace as its authors did while two others read along, and compares every copy with the trace's end.
+/// Replays a trace while two readers follow the document, and compares every copy with the trace's final text.
 async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
     with_cluster(|cluster| async move {
         let client = cluster.lock().await.client_with_room("author", room).await?;
@@ -53,7 +53,7 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
         for typed in typing {
             replicas.push(typed.await??);
         }
-        // What the authors did not wait for any more: the end is everybody's clocks.
+        // An author may lack the others' last updates, so the final state vector is the maximum over all authors.
         let mut end = replicas[0].clocks();
         for (client, clock) in replicas.iter().flat_map(|replica| replica.clocks()) {
             let held = end.entry(client).or_default();
@@ -83,7 +83,7 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
     .await;
 }
 
-/// Yjs itself and pycrdt make the same text of the document. The test counts as skipped where one is not installed.
+/// Checks that Yjs and pycrdt read the same text. The test counts as skipped if either is not installed.
 async fn read_by_others(cluster: &Cluster, room: &str, end: &str) -> Result<()> {
     let (gateway, token) = (cluster.address(), cluster.token("reader").await?);
     for protocol in [Protocol::YWebsocket, Protocol::Pycrdt] {

@@ -1,4 +1,5 @@
-//! Data folders: a lost store comes back by itself, and a folder that does not belong is refused with what to do.
+//! Tests data folders: a lost store is rebuilt automatically, and a wrong folder is refused with instructions for the
+//! operator.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -34,23 +35,23 @@ async fn size(client: &Client) -> Result<u64> {
     Ok(response.await?.queue.context("a queue")?.size)
 }
 
-/// Unique within this process, which is all that a fresh cluster needs.
+/// Returns a request id that is unique within this process, which is enough for a new cluster.
 fn uuid() -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("write-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Numbers of a host's stores: a later one is named by its time.
+/// Ranges of store numbers: a host's first store is 1, and a replacement is numbered by its creation time.
 const FIRST: RangeInclusive<u64> = 1..=1;
 const LATER: RangeInclusive<u64> = 2..=u64::MAX;
 
-/// Waits until a host runs on such a store and is a voter of everything again.
+/// Waits until a host serves from a store numbered within `stores` and is a voter in all groups.
 async fn rebuilt(cluster: &Cluster, host: usize, stores: RangeInclusive<u64>) -> Result<()> {
     serves_at(cluster, cluster.host_address(host), stores).await
 }
 
-/// Waits until the host at this address does.
+/// Like [`rebuilt`], for the host at `address`.
 async fn serves_at(cluster: &Cluster, address: &str, stores: RangeInclusive<u64>) -> Result<()> {
     eventually("the host serves", || async {
         let status = cluster.status()?;
@@ -86,7 +87,7 @@ async fn a_lost_store_comes_back_by_itself_and_an_older_copy_is_refused() -> Res
         rebuilt(&cluster, 2, LATER).await?;
         send(&client, 5).await?;
 
-        // With another host gone, nothing is acknowledged without the one that was rebuilt.
+        // With another host down, every write needs the rebuilt host for its quorum.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 20, "not everything acknowledged is there");
@@ -123,7 +124,7 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
             cluster.stop_host(host).await?;
             fs::rename(&data, data.with_extension("other"))?;
         }
-        // Another cluster, with the same token and the same list of hosts.
+        // Bootstrap a second cluster, with the same token and the same list of hosts.
         for host in 0..3 {
             cluster.start_host(host)?;
         }
@@ -160,12 +161,13 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
     .await
 }
 
-/// A cluster serves as soon as a majority has the table; the last host may hear of it a little later.
+/// Waits until a data folder records its cluster id. A cluster serves once a majority has the cluster table, so the
+/// last host may lag.
 async fn knows_its_cluster(folder: &Path) -> Result<()> {
     eventually("a folder that knows its cluster", || async { identity(folder, "cluster").map(drop) }).await
 }
 
-/// A fact of a folder's identity.
+/// Reads one value from a data folder's identity file.
 fn identity(folder: &Path, fact: &str) -> Result<String> {
     let text = fs::read_to_string(folder.join("conclave-identity"))?;
     let found = text.lines().find_map(|line| line.strip_prefix(&format!("{fact} = ")));
@@ -187,7 +189,7 @@ async fn a_host_that_is_its_whole_cluster_says_what_it_lost() -> Result<()> {
             let refused = cluster.refused(0).await?;
             says(&refused, &["holds no database, and it did", "this host is its whole cluster", "from a copy"])?;
         }
-        // Nothing was given up: what is put back serves.
+        // The refused starts discarded nothing: with the store put back, the host serves again.
         fs::rename(&aside, &store)?;
         cluster.start_host(0)?;
         ensure!(size(&client).await? == 3, "what was acknowledged is gone");
@@ -196,7 +198,7 @@ async fn a_host_that_is_its_whole_cluster_says_what_it_lost() -> Result<()> {
     .await
 }
 
-/// Starts one more host on the data folder of a host of the cluster, at an address of its own.
+/// Starts a second host process on an existing host's data folder, at a new address.
 fn start_on_folder_of(cluster: &Cluster, host: usize) -> Result<(Process, String)> {
     let program = binary()?.display().to_string();
     let data = cluster.data_folder(host).display().to_string();
@@ -208,7 +210,7 @@ fn start_on_folder_of(cluster: &Cluster, host: usize) -> Result<(Process, String
     Ok((process, address))
 }
 
-/// Waits until the host has found the store in use.
+/// Waits until the host logs that another process has the store open.
 async fn waits_for_store(process: &Process) -> Result<()> {
     let waiting = "waiting until another process has closed the store";
     eventually("a host that waits", || async { says(&process.log(), &[waiting]) }).await
@@ -227,7 +229,7 @@ async fn a_host_on_the_folder_of_a_running_one_serves_once_that_has_ended() -> R
         cluster.stop_host(2).await?;
         serves_at(&cluster, &address, FIRST).await?;
 
-        // With another host gone, nothing is acknowledged without the successor.
+        // With another host down, every write needs the successor for its quorum.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 15, "not everything acknowledged is there");

@@ -1,5 +1,5 @@
-//! A room full of members who edit, post, send and leave at random while the host that leads it is killed; and what
-//! becomes of a member who dies.
+//! Tests a room whose members randomly edit, post, send and leave while its leader is killed. Also tests that a crashed
+//! member's presence expires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,15 +24,15 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
 const MEMBERS: usize = 20;
-/// How long the members act.
+/// Time for which the members act.
 const LIVELY_FOR: Duration = Duration::from_secs(60);
 const SEED: u64 = 0xc0ac;
-/// The shortest that a participant may ask for.
+/// Presence lease: the shortest that a participant may request.
 const LEASE: Duration = Duration::from_secs(5);
-/// What looking for the end of a lease from outside may add to it.
+/// Tolerance for detecting the end of a lease by polling.
 const LEASE_SLACK: Duration = Duration::from_secs(2);
 
-/// The log as it lies there.
+/// Reads the room's stored messages, by revision.
 async fn log(client: &Client, room: &str) -> Result<BTreeMap<u64, bytes::Bytes>> {
     let request = FollowMessagesRequest { parent: format!("rooms/{room}"), after_revision: 0 };
     let mut stream = client.follow_messages(request).await?;
@@ -53,7 +53,7 @@ async fn log(client: &Client, room: &str) -> Result<BTreeMap<u64, bytes::Bytes>>
     anyhow::bail!("the log ended before it was live")
 }
 
-/// The clocks that the host holds of a document.
+/// Returns the host's state vector of a document.
 async fn clocks(client: &Client, document: &str) -> Result<conclave_types::Clocks> {
     let mut stream = client.open_document(OpenDocumentRequest { name: document.into(), ..Default::default() }).await?;
     while let Some(update) = stream.next().await {
@@ -70,7 +70,7 @@ async fn present(client: &Client, room: &str) -> Result<Vec<String>> {
     Ok(listed.participants.into_iter().map(|participant| participant.name).collect())
 }
 
-/// Watches the whole room from its beginning until it has everything; its transcript must be the room's order.
+/// Watches the whole room from its first revision to its final state, and checks that events arrive in revision order.
 async fn watch(client: Client, room: &str, mut complete: watch::Receiver<Option<Complete>>) -> Result<Watched> {
     let request = WatchRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
     let mut stream = client.watch_room(request).await?.reconnecting(LIVELY_FOR);
@@ -118,7 +118,7 @@ struct Watched {
     text: String,
 }
 
-/// Kills the host that leads the room a third of the way, and brings it back halfway.
+/// Kills the room's leader after a third of the run, and restarts it halfway through.
 async fn lose_host(cluster: Arc<Mutex<Cluster>>, room: &str, until: Instant) -> Result<()> {
     tokio::time::sleep_until(until - LIVELY_FOR * 2 / 3).await;
     let leader = cluster.lock().await.leader_of(room).await?;
@@ -217,7 +217,7 @@ async fn a_client_that_dies_disappears_within_its_lease() {
         };
         session.attach_participant(request).await?;
         ensure!(present(&client, "leases").await? == ["rooms/leases/participants/mortal"]);
-        // Without a word: the stream breaks off.
+        // Drop the stream without closing the session.
         drop(session);
         let died = Instant::now();
         eventually("the end of the lease", || async {
@@ -229,7 +229,8 @@ async fn a_client_that_dies_disappears_within_its_lease() {
         let lingered = died.elapsed();
         eprintln!("gone {lingered:.2?} after its death, lease {LEASE:?}");
         ensure!(lingered <= LEASE + LEASE_SLACK, "a ghost stayed for {lingered:?}");
-        // It might have come back: a lost connection is not a farewell. The last sign of life was a while before.
+        // A lost connection must not detach the participant, who might reconnect. The last lease renewal came somewhat
+        // before the drop.
         ensure!(lingered >= LEASE / 3, "it was gone after {lingered:?}, before its lease ended");
         Ok(())
     })

@@ -1,8 +1,8 @@
-//! The smallest scenarios in which each planted bug breaks a promise; the mutation check runs them with the bug planted.
+//! Minimal scenarios in which each planted bug violates a guarantee. The mutation check runs them with the bug enabled.
 //!
-//! On the product they are tests like any other. Each names the promise that it finds broken, see
-//! [`conclave_tests::violation`]. Hosts are sound except where the bug is to act: a cluster that cannot even be founded
-//! would prove nothing.
+//! Without a planted bug they are ordinary tests. Each names the guarantee that it finds violated, see
+//! [`conclave_tests::violation`]. The bug is enabled only where it should take effect, because a cluster that cannot
+//! even bootstrap would prove nothing.
 
 use std::time::{Duration, SystemTime};
 
@@ -28,10 +28,10 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 
 const ROOM: &str = "targets";
-/// Nothing is planted until a host is made buggy.
+/// Environment that disables the planted bug until a test enables it on a host.
 const SOUND: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
 
-/// One shard, so that what is sent last is the last of its log.
+/// Returns a layout with one shard, so that the last item sent is the last entry of its log.
 fn plain() -> Layout {
     Layout::plain(3, 1)
 }
@@ -40,7 +40,7 @@ fn on_images() -> Layout {
     Layout { disks: Disks::Images { mib: IMAGE_MIB }, ..plain() }
 }
 
-/// Stops every host, which is sound until then, and starts it with the bug.
+/// Restarts every host with the planted bug enabled.
 async fn infect(site: &mut Site) -> Result<()> {
     for host in 0..site.hosts() {
         site.cluster_mut().stop_host(host).await?;
@@ -61,7 +61,7 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
     (0..site.hosts()).filter(|other| *other != host).collect()
 }
 
-/// Caught here: a log that is not synced.
+/// Catches the planted bug that skips the log sync.
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
@@ -76,7 +76,7 @@ fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     });
 }
 
-/// Caught here: an acknowledgement that counts appends which nobody took.
+/// Catches the planted bug that counts failed appends towards the quorum.
 #[test]
 fn a_leader_alone_acknowledges_nothing() {
     with_faults("a_leader_alone_acknowledges_nothing", plain(), &SOUND, async |site| {
@@ -96,7 +96,7 @@ fn a_leader_alone_acknowledges_nothing() {
     });
 }
 
-/// Caught here: an acknowledgement that is accepted whatever its attempt.
+/// Catches the planted bug that accepts an ack without checking its attempt number.
 #[test]
 fn an_attempt_whose_lease_ended_settles_nothing() {
     with_faults("an_attempt_whose_lease_ended_settles_nothing", Layout::plain(1, 1), &[], async |site| {
@@ -121,7 +121,7 @@ fn an_attempt_whose_lease_ended_settles_nothing() {
     });
 }
 
-/// The next delivery, for which the lease before may have to end.
+/// Receives the next delivery, waiting for an earlier lease to expire if necessary.
 async fn receive(client: &Client, queue: &str, lease_seconds: i64) -> Result<Delivery> {
     let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
     let (lease, wait) = (seconds(lease_seconds), seconds(30));
@@ -136,10 +136,10 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
     answered.results().next().context("no result")
 }
 
-/// Caught here: a read that is served without the proof that this replica leads.
+/// Catches the planted bug that serves a read without confirming leadership.
 #[test]
 fn a_replica_without_a_majority_answers_no_read() {
-    /// A host that has started answers at once, with a refusal.
+    /// Time for which the host is queried. A started host refuses each read at once.
     const ASKED_FOR: Duration = Duration::from_secs(4);
     with_faults("a_replica_without_a_majority_answers_no_read", plain(), &SOUND, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
@@ -179,7 +179,7 @@ fn list_rooms() -> bytes::Bytes {
     ListRoomsRequest::default().encode_to_vec().into()
 }
 
-/// As a gateway signs them for an administrator.
+/// Returns admin claims, signed as a gateway signs them.
 async fn claims(site: &Site) -> Result<Vec<u8>> {
     let table = site.cluster().table().await?;
     let key = table.token_keys.values().next().context("the cluster has no token key")?;
@@ -196,8 +196,8 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
     Ok(sign_claims(&secret, &claims, now))
 }
 
-/// Caught here: a leader that goes on leading after a restart. Elections take so long here that it is certainly back
-/// before its lease has ended.
+/// Catches the planted bug that keeps leadership across a restart. The election timeout is so long here that the host
+/// restarts before its lease ends.
 #[test]
 fn a_restarted_leader_never_leads_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
@@ -217,7 +217,7 @@ fn a_restarted_leader_never_leads_its_old_term() {
     });
 }
 
-/// The terms in which a host has led the shard, as its log says.
+/// Returns the terms in which a host led the shard, parsed from its log output.
 fn terms_led(log: &str) -> Result<Vec<u64>> {
     let lines = log.lines().filter(|line| line.contains(": leading "));
     let term = |line: &str| {
@@ -228,14 +228,14 @@ fn terms_led(log: &str) -> Result<Vec<u64>> {
     lines.map(term).collect()
 }
 
-/// Caught here: a log whose last entry is forgotten when it is opened.
+/// Catches the planted bug that drops the last log entry when the log is opened.
 #[test]
 fn the_last_entry_survives_a_power_cut_of_all_hosts() {
     with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", on_images(), &SOUND, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         let all = [0, 1, 2];
-        // What was applied is not synced, so the last item is in the log alone.
+        // Applied state is not synced, so the last item survives only in the log.
         site.cut_power(&all)?;
         for host in all {
             site.make_buggy(host);
@@ -245,15 +245,15 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
     });
 }
 
-/// Caught here: a snapshot that is taken in though bytes of it changed on their way.
+/// Catches the planted bug that installs a snapshot which was corrupted in transit.
 #[test]
 fn a_snapshot_that_changed_on_its_way_is_refused() {
     const BEHIND: usize = 2;
-    /// Enough for two compactions. The log that the second one keeps holds plain items only: those that are sent as entries
-    /// are not tampered with.
+    /// Numbers of marked and unmarked items, enough for two log compactions. Only unmarked items remain in the log
+    /// afterwards, so the proxy corrupts no log entries.
     const GENUINE: usize = 150;
     const PLAIN: usize = 70;
-    /// Fewer than one snapshot holds: the next is sent whole.
+    /// Number of bodies to corrupt: fewer than one snapshot holds, so that the retry arrives intact.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
     let furnish = |host: usize, place: Place| {
@@ -273,7 +273,7 @@ fn a_snapshot_that_changed_on_its_way_is_refused() {
             receipts.send_body(format!("item {number} is genuine").into()).await?;
         }
         receipts.send(PLAIN).await?;
-        // An append that is on its way to the host that is behind keeps the log until it has failed.
+        // An append in flight to the lagging host delays the log purge until that append has failed.
         while !have_purged_past(site.cluster(), &[0, 1], end).await? {
             receipts.send(1).await?;
         }

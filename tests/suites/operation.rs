@@ -1,4 +1,4 @@
-//! Running Conclave: what the binary prints, keeps, refuses, and how it ends.
+//! Tests operating the binary: its output, persistence, refusal of bad settings, and shutdown.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -17,17 +17,17 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// Longest pause that a planned stop of a leader may make.
+/// Maximum write pause that a graceful stop of a leader may cause.
 const PAUSE_LIMIT: Duration = Duration::from_millis(1_500);
 
-/// A running `conclave dev`, and what it greeted with.
+/// A running `conclave dev`, and the values from its startup message.
 struct Dev {
     child: Child,
-    /// The data folder that it named.
+    /// The data folder named in the startup message.
     folder: PathBuf,
     address: String,
     token: String,
-    /// The line that sets the environment, then the commands to try.
+    /// The printed `export` line, followed by the suggested commands.
     commands: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ impl Dev {
         Ok(Dev { child, folder, address, token, commands })
     }
 
-    /// SIGTERM; it must end well.
+    /// Sends SIGTERM and checks that the process exits successfully.
     async fn stop(mut self) -> Result<()> {
         let pid = self.child.id().context("it has ended already")?.to_string();
         ensure!(Command::new("kill").args(["-TERM", &pid]).status().await?.success(), "kill -TERM {pid}");
@@ -68,7 +68,7 @@ impl Dev {
         Ok(())
     }
 
-    /// A command line of the product against this cluster.
+    /// Runs a `conclave` command against this cluster and returns its output.
     async fn run(&self, arguments: &[&str]) -> Result<String> {
         let environment = [("CONCLAVE_ADDRESS", self.address.as_str()), ("CONCLAVE_TOKEN", self.token.as_str())];
         let output = Command::new(binary()?).args(arguments).envs(environment).output().await?;
@@ -82,7 +82,7 @@ fn printed(output: &Output) -> Result<String> {
     Ok(String::from_utf8(output.stdout.clone())?)
 }
 
-/// Runs the product, which must refuse, and returns what it says.
+/// Runs a `conclave` command that must fail, and returns its error output.
 async fn refusal(arguments: &[&str], environment: &[(&str, &str)]) -> Result<String> {
     let output = Command::new(binary()?).args(arguments).envs(environment.iter().copied()).output().await?;
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -91,7 +91,7 @@ async fn refusal(arguments: &[&str], environment: &[(&str, &str)]) -> Result<Str
     Ok(errors)
 }
 
-/// A shell whose command goes on until it is interrupted.
+/// A shell running a command that continues until it is interrupted.
 struct Terminal {
     shell: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -99,14 +99,14 @@ struct Terminal {
 
 impl Terminal {
     fn open(mut shell: Command) -> Result<Terminal> {
-        // A group of its own, as a terminal makes it: an interrupt reaches the command too.
+        // Use a separate process group, as a terminal does, so that SIGINT also reaches the command.
         let mut shell =
             shell.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let lines = BufReader::new(shell.stdout.take().context("standard output")?).lines();
         Ok(Terminal { shell, lines })
     }
 
-    /// Reads on until a line says all of this.
+    /// Reads output until a line contains all of `parts`.
     async fn until(&mut self, parts: &[&str]) -> Result<()> {
         loop {
             let line = self.lines.next_line().await?.with_context(|| format!("it ended before {parts:?}"))?;
@@ -187,7 +187,7 @@ async fn a_data_folder_keeps_its_items_and_belongs_to_its_cluster() -> Result<()
     .await
 }
 
-/// Nobody else's host takes a folder of the cluster in `data`.
+/// Checks that a host with other cluster settings refuses a folder of the cluster in `data`.
 async fn hosts_refuse_it(data: &Path) -> Result<()> {
     let plan: Value = serde_json::from_str(&std::fs::read_to_string(data.join("dev.json"))?)?;
     let token = plan["cluster_token"].as_str().context("a token")?;
@@ -279,7 +279,7 @@ async fn the_version_names_release_commit_and_data_format() -> Result<()> {
     .await
 }
 
-/// Frames that the session below keeps in flight.
+/// Number of frames that the next test's session keeps in flight.
 const IN_FLIGHT: usize = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -294,7 +294,7 @@ async fn a_host_that_is_told_to_stop_hands_over_and_nobody_notices() -> Result<(
         let mut replies = FuturesOrdered::new();
         let mut sent = 0_u64;
         let mut answered = 0_u64;
-        // Until the host has ended, and then as long as one election would take to show.
+        // Send until the host has exited, and then long enough for an election pause to show.
         let mut stopping = Box::pin(async { cluster.stop_host(leader).await.map(|()| Instant::now()) });
         let mut stopped_at = None;
         while stopped_at.is_none_or(|at: Instant| at.elapsed() < PAUSE_LIMIT) {
@@ -312,7 +312,7 @@ async fn a_host_that_is_told_to_stop_hands_over_and_nobody_notices() -> Result<(
                     answered_at = Instant::now();
                     ensure!(reply.first_item == answered, "item {} instead of {answered}", reply.first_item);
                 }
-                // The first frames are answered before the host is told to stop.
+                // Stop the host only after the first frames have been answered.
                 stopped = &mut stopping, if stopped_at.is_none() && answered > 100 => stopped_at = Some(stopped?),
             }
         }

@@ -1,10 +1,10 @@
-//! Power cuts under load: what was acknowledged is there, whichever hosts lost power and whenever.
+//! Tests power cuts under load: every acknowledged write survives, whichever hosts lose power and whenever.
 //!
-//! Each host has its data on a disk of its own, and a cut takes away all that was not synced there. A third of the cuts
-//! hit one host, a third a majority, a third all of them at once; some hit hosts that are just coming up.
+//! Each host has its own disk, and a power cut discards all unsynced data on it. A third of the cuts hit one host, a
+//! third a majority, and a third all hosts at once. Some cuts hit hosts that are still starting.
 //!
-//! Two loads run: the ledger is compared with the cluster after each cut, and the history of the other one, which uses
-//! everything that rooms can do, is judged in the end.
+//! Two loads run. The ledger's writes are compared with the cluster after each cut. The other load uses every feature
+//! of rooms, and its history is checked at the end.
 
 use std::time::Duration;
 
@@ -16,28 +16,29 @@ use conclave_workload::checks::{Demand, judge};
 use conclave_workload::dice::{Dice, seed_of_run};
 use conclave_workload::load::{Load, Workload};
 
-/// Power cuts in the test command: six and more of each kind, in about a minute and a half. A report takes a hundred.
+/// Number of power cuts in `cargo xtask test`: at least six of each kind, in about 90 seconds. A long run for a report
+/// uses 100.
 const CUTS: u64 = 20;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
-/// Rooms of the ledger: most shards have one.
+/// Number of rooms that the ledger writes to, enough to cover most shards.
 const ROOMS: usize = 6;
-/// Rooms of the load that is judged in the end.
+/// Number of rooms of the load whose history is checked at the end.
 const JUDGED_ROOMS: usize = 2;
-/// Operations of each kind that a cut must bring at least, for the judge to have something to judge.
+/// Minimum number of operations of each kind per cut, so that the checker has enough to check.
 const OPERATIONS_A_CUT: u64 = 2;
-/// Cuts that must bring at least one item of 1 KiB or more.
+/// The load must send at least one item of 1 KiB or more per this many cuts.
 const CUTS_A_LARGE_ITEM: u64 = 2;
-/// A cut comes at any moment below this, once writes flow: long enough for flushes and for the filesystem's own writing.
+/// Maximum random delay from resumed writes to the next cut. It is long enough for flushes and filesystem writeback.
 const LONGEST_CALM: Duration = Duration::from_millis(1_500);
-/// Or below this after the hosts were started: while they replay their logs and elect.
+/// Maximum random delay from a restart to a repeated cut, which hits hosts during log replay and elections.
 const LONGEST_RECOVERY: Duration = Duration::from_millis(1_000);
-/// One of so many cuts hits hosts that are coming up.
+/// On average, one in this many cuts is repeated while the hosts are starting.
 const RECOVERY_EVERY: usize = 4;
-/// With all hosts started again.
+/// Timeout for writes to resume after all hosts are restarted.
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
-/// Far above what a cut takes, beside other work on the machine.
+/// Time budget per cut, far above the normal duration on a busy machine.
 const CUT_WITHIN: Duration = Duration::from_secs(30);
 const START_WITHIN: Duration = Duration::from_secs(120);
 
@@ -80,7 +81,7 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
         let mut hosts: Vec<usize> = (0..HOSTS).collect();
         dice.shuffle(&mut hosts);
         hosts.truncate(victims);
-        // A random moment is what this waits for, not a condition.
+        // This sleep picks a random moment. It does not wait for a condition.
         tokio::time::sleep(dice.time(LONGEST_CALM)).await;
         site.cut_power(&hosts)?;
         evidence.saw(kind);
@@ -115,7 +116,7 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
     evidence.check()
 }
 
-/// What is cut, and how many hosts that is.
+/// Kinds of power cuts, each with its number of hosts.
 const KINDS: [(&str, usize); 3] =
     [("power cut of one host", 1), ("power cut of a majority", 2), ("power cut of all", 3)];
 

@@ -1,5 +1,5 @@
-//! A queue with everything in it, whose leader is killed while it is worked on: delays, groups, dead letters, and a
-//! consumer on a stream. Nothing is lost, nothing is done twice, nothing comes too early.
+//! Kills the leader of a busy queue that uses delays, groups, dead letters and a streaming consumer. No item may be
+//! lost, acked twice or delivered too early.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,27 +27,27 @@ const QUEUE: &str = "rooms/works/queues/jobs";
 const DEAD: &str = "rooms/works/queues/jobs.dead";
 const ITEMS: u64 = 600;
 const GROUPS: u64 = 3;
-/// Items that are settled before the leader is killed.
+/// Number of items acked before the leader is killed.
 const KILL_AFTER: usize = 120;
 const MAX_ATTEMPTS: u32 = 3;
 const DELAY: Duration = Duration::from_secs(4);
-/// What the clocks of two leaders may be apart.
+/// Tolerance for early delivery: the allowed clock difference between two leaders.
 const EARLY_AT_MOST: Duration = Duration::from_secs(2);
-/// Short, so that what a dead leader was about to deliver comes again within the test.
+/// Lease duration. It is short, so that deliveries lost with the leader are repeated within the test.
 const LEASE: Duration = Duration::from_secs(5);
 const WINDOW: u32 = 32;
-/// One attempt to send, after which the same request is sent again.
+/// Timeout of one send attempt, after which the same request is sent again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 const ALL_WITHIN: Duration = Duration::from_secs(50);
 
-/// What an item is like; its number among those that are sent says so.
+/// Kind of a test item, derived from its number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Like {
     Plain,
     Late,
-    /// Of this group.
+    /// The item belongs to this group.
     Grouped(u64),
-    /// Every delivery of it fails.
+    /// The consumer nacks every delivery of the item.
     Poison,
 }
 
@@ -69,7 +69,7 @@ fn item(number: u64) -> NewItem {
     }
 }
 
-/// Sends the items one after the other, each until it is acknowledged, and returns when it began with those that wait.
+/// Sends the items in order, retrying each until it is acknowledged. Returns the send time of each delayed item.
 async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     let mut began = BTreeMap::new();
     for number in 0..ITEMS {
@@ -87,23 +87,23 @@ async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     Ok(began)
 }
 
-/// Whether an item's acknowledgement counted.
+/// A pending ack or nack. It yields the item's number, and true if an ack took effect.
 type Settling = BoxFuture<'static, (u64, Result<bool, ClientError>)>;
 
-/// One who works: on a stream, with several items at once.
+/// A streaming consumer that processes several items concurrently.
 #[derive(Default)]
 struct Worker {
     settling: FuturesUnordered<Settling>,
-    /// How often an acknowledgement counted, by item.
+    /// Number of successful acks, by item.
     counted: BTreeMap<u64, u32>,
-    /// When the first delivery came, by item.
+    /// Time of the first delivery, by item.
     came: BTreeMap<u64, Instant>,
-    /// Items of each group in the order in which they came.
+    /// Items of each group, in delivery order.
     groups: BTreeMap<u64, Vec<u64>>,
 }
 
 impl Worker {
-    /// Works until nothing is left; says so once it has settled enough for the leader to be killed.
+    /// Consumes until the queue is empty. Signals `enough` when enough items are acked for the leader to be killed.
     async fn work(mut self, client: Client, enough: oneshot::Sender<()>) -> Result<Worker> {
         let session = Session::open(&client, &format!("rooms/{ROOM}")).await?;
         let (resource, consumer) = (QUEUE.to_owned(), "worker".to_owned());
@@ -125,12 +125,12 @@ impl Worker {
                         *self.counted.entry(number).or_default() += 1;
                     }
                     if self.counted.len() >= KILL_AFTER && let Some(enough) = enough.take() {
-                        // Whoever waited for it may have given up.
+                        // The receiver may already have been dropped.
                         let _ = enough.send(());
                     }
                 }
                 _ = look.tick(), if self.counted.len() == good => {
-                    // What remains are deliveries of poison; each of them is given back.
+                    // Only poison items remain, and each of their deliveries is nacked.
                     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;
                     if queue.queue.context("no queue")?.size == 0 {
                         break;
@@ -213,7 +213,7 @@ async fn everything_in_a_queue_survives_the_loss_of_its_leader() {
     .await;
 }
 
-/// The queue is empty, and all the poison is among the dead letters, once.
+/// Checks that the queue is empty and that each poison item is in the dead-letter queue exactly once.
 async fn is_settled(client: &Client) -> Result<()> {
     let (good, poison) = (of_kind(|kind| kind != Like::Poison), of_kind(|kind| kind == Like::Poison));
     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;

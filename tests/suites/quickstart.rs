@@ -1,9 +1,9 @@
-//! What README and quick start tell a newcomer to type, typed as it stands against a real cluster, also with the program
-//! that the packages install; and what the doctor says to one who made a mistake.
+//! Runs the commands of the README and the quick start, exactly as written, against a real cluster, also with the
+//! packaged binary. Also tests what `conclave doctor` reports for mistakes.
 //!
-//! Every line of an `sh` block is a command, and the `text` block behind it is what appears; `…` stands for what differs
-//! from run to run. A block with commands in the background is typed as a whole, in bash. Commands that build are listed in
-//! [`BUILDS`]; nothing else is left out.
+//! Every line of an `sh` block is a command, and the following `text` block is its expected output; `…` matches text
+//! that varies between runs. A block with background commands runs as a whole, in bash. Only the build commands in
+//! [`BUILDS`] are skipped.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -20,15 +20,15 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// What builds, or runs what was built: the test does that in its own way.
+/// Commands that build or run the project. The test skips them and starts its own cluster.
 const BUILDS: [&str; 3] = ["cargo xtask dev", "cargo xtask test", "cargo xtask try"];
-/// Makes the release archive and the Debian package.
+/// Script that builds the release archive and the Debian package.
 const PACK: &str = "deploy/package/build.sh";
 
-/// Held while a page is typed: its commands name ports.
+/// Lock held while a page's commands run, because they name ports.
 static TYPING: Mutex<()> = Mutex::const_new(());
 
-/// An `sh` block with what it prints; nothing where the page does not show it.
+/// An `sh` block and its expected output, which is empty if the page shows none.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Step {
     commands: Vec<String>,
@@ -36,7 +36,7 @@ struct Step {
 }
 
 impl Step {
-    /// What is typed at once: a line, or the whole block where some of it goes on in the background.
+    /// Returns the commands to run: one per line, or the whole block if it has background commands.
     fn typed(&self) -> Vec<String> {
         match self.commands.iter().any(|command| command.ends_with('&')) {
             true => vec![self.commands.join("\n")],
@@ -84,8 +84,8 @@ async fn lines_of(mut shell: Command, environment: &[(&str, String)]) -> Result<
     Ok(String::from_utf8(output.stdout)?.lines().map(str::to_owned).collect())
 }
 
-/// Types a block as a person does in bash, and returns the lines that it prints. All that it starts ends with that bash, if
-/// the block does not end it before.
+/// Runs a block in bash as if typed interactively, and returns its output lines. All processes that it starts end with
+/// that bash at the latest.
 async fn type_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     const AS_A_PERSON: &str = "set -em; shopt -s expand_aliases; alias conclave='setpriv --pdeathsig KILL conclave'";
     let (folder, block) = (TempDir::new()?, on_free_ports(block)?);
@@ -94,7 +94,7 @@ async fn type_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec
     lines_of(bash, environment).await
 }
 
-/// The same with ports that nobody has: where a person types it, those of the page are free.
+/// Replaces the block's loopback ports with free ones, because the documented ports may be in use on a test machine.
 fn on_free_ports(block: &str) -> Result<String> {
     const LOOPBACK: &str = "127.0.0.1:";
     let port = |rest: &str| rest.chars().take_while(char::is_ascii_digit).collect::<String>();
@@ -105,13 +105,13 @@ fn on_free_ports(block: &str) -> Result<String> {
     Ok(block)
 }
 
-/// The first line of a page that did not appear where it should.
+/// Returns the first expected line that is missing from the output or out of order.
 fn missing<'a>(printed: &[String], shown: &'a [String]) -> Option<&'a str> {
     let mut printed = printed.iter();
     shown.iter().find(|shown| !printed.any(|printed| is_like(printed, shown))).map(String::as_str)
 }
 
-/// `…` stands for anything, and columns may be wider.
+/// Compares a printed line with an expected one. `…` matches any text, and runs of spaces count as one.
 fn is_like(printed: &str, shown: &str) -> bool {
     let narrow = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let (printed, shown) = (narrow(printed), narrow(shown));
@@ -126,7 +126,7 @@ fn is_like(printed: &str, shown: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// A file of the checkout that runs this, which may not be the one that compiled it.
+/// Returns the path of a file in the checkout that runs the test, which may differ from the one that compiled it.
 fn of_checkout(path: &str) -> Result<PathBuf> {
     Ok(Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("..").join(path))
 }
@@ -142,19 +142,19 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
     Cluster::start_at(folder, vec![host], gateway, 4)
 }
 
-/// Types a page from top to bottom with this program, against a cluster of it that knows nothing yet.
+/// Runs all commands of a page with `program`, against a new cluster of the same binary.
 async fn type_page(path: &str, program: &Path) -> Result<()> {
     let steps = steps(&std::fs::read_to_string(of_checkout(path)?)?);
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
-    // Its room is another one than those of the pages.
+    // Wait until the cluster serves, using a room that the pages do not use.
     cluster.client_with_room("dev", "born").await?;
     let bin = TempDir::new()?;
     symlink(&program, bin.path().join("conclave"))?;
     let environment = [
         ("PATH", format!("{}:{}", bin.path().display(), std::env::var("PATH")?)),
-        // As `conclave dev` prints them.
+        // The variables that `conclave dev` prints.
         ("CONCLAVE_GATEWAY_HOSTS", cluster.host_address(0).to_owned()),
         ("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN.to_owned()),
         ("CONCLAVE_ADDRESS", cluster.address()),
@@ -234,14 +234,14 @@ async fn the_quick_start_works_with_what_the_packages_install() -> Result<()> {
     Ok(())
 }
 
-/// The service's command finds its program, and a configuration that the program accepts.
+/// Checks that a systemd unit's command names an installed binary and a configuration that the binary accepts.
 async fn check_service(root: &Path, role: &str) -> Result<()> {
     let below_root = |path: &str| format!("{}{path}", root.display());
     let unit = std::fs::read_to_string(root.join(format!("usr/lib/systemd/system/conclave-{role}.service")))?;
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).context("no command")?;
     let words: Vec<&str> = command.split(' ').collect();
     let [program, typed_role, "--config", config] = words[..] else { anyhow::bail!("another command: {command}") };
-    // The same configuration with paths and ports of the test's own.
+    // Copy the configuration, with the test's own paths and ports.
     let text = std::fs::read_to_string(below_root(config))?;
     let text = on_free_ports(&text)?.replace("\"/", &format!("\"{}/", root.display()));
     let own = root.join(format!("{role}.toml"));
@@ -251,13 +251,13 @@ async fn check_service(root: &Path, role: &str) -> Result<()> {
     let mut doctor = Command::new(below_root(program));
     let output = doctor.args(["doctor", typed_role, "--output", "json", "--config"]).arg(&own).output().await?;
     let findings: Vec<Value> = serde_json::from_slice(&output.stdout)?;
-    // What else it finds is this machine's.
+    // Check only the configuration. The other findings depend on this machine.
     let accepted = findings.iter().any(|finding| finding["check"] == "configuration" && finding["verdict"] == "ok");
     ensure!(typed_role == role && accepted, "{command}: {findings:?}");
     Ok(())
 }
 
-/// The checks in which `conclave doctor gateway` found a problem; it must end accordingly.
+/// Returns the checks for which `conclave doctor gateway` reports a problem. Its exit status must agree with them.
 async fn problems(cluster: &Cluster, token: &str, listen: &str) -> Result<Vec<String>> {
     let hosts = cluster.host_address(0);
     let configuration = ["--hosts", hosts, "--cluster-token", token, "--listen", listen];

@@ -1,4 +1,4 @@
-//! A disk that is slow, and not broken: clients wait, and nothing else happens.
+//! Tests slow but working disks: clients wait longer, with no elections or errors.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use conclave_tests::status;
 use tokio::time::Instant;
 
 const ROOM: &str = "slow";
-/// Time that is added to each sync of the log: longer than a follower waits for its leader.
+/// Delay added to each log sync. It exceeds the election timeout.
 const SLOWER_MS: u64 = 1_200;
 /// Time for which the disks of all hosts are slow.
 const SLOW_FOR: Duration = Duration::from_secs(15);
@@ -30,7 +30,7 @@ fn a_slow_disk_causes_no_election_and_no_unknown_outcome() {
     with_faults(name, Layout::plain(3, 4), &[("CONCLAVE_SLOW_POINT", &point)], async |site| {
         let client = site.cluster().client_with_room("sender", ROOM).await?;
         send(&client, Instant::now()).await?;
-        // Until then some shards still elect their first leader.
+        // Wait until every shard has elected its first leader.
         site.become_whole(WHOLE_WITHIN).await?;
         let before = terms(site.cluster()).await?;
         std::fs::write(&switch, "")?;
@@ -43,7 +43,7 @@ fn a_slow_disk_causes_no_election_and_no_unknown_outcome() {
     });
 }
 
-/// Sends one batch after the other; any refusal fails, because none but a time-out of the client is due.
+/// Sends batches sequentially until `until`, and returns their number. Any error fails the test.
 async fn send(client: &Client, until: Instant) -> Result<u64> {
     let body = Bytes::from(vec![b's'; ITEM_BYTES]);
     for batch in 1.. {
@@ -57,7 +57,7 @@ async fn send(client: &Client, until: Instant) -> Result<u64> {
     Ok(0)
 }
 
-/// Raft's term of each shard, as the hosts know it.
+/// Returns the Raft term of each shard on each host.
 async fn terms(cluster: &Cluster) -> Result<Vec<Vec<u64>>> {
     let mut terms = Vec::new();
     for host in 0..cluster.hosts() {

@@ -1,4 +1,4 @@
-//! What a running cluster says of itself, to those that people have: a collector of traces, and Prometheus.
+//! Tests a running cluster's telemetry with a trace collector and with Prometheus.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -30,10 +30,10 @@ use tonic::{Request, Response, Status};
 const QUEUE: &str = "rooms/lab/queues/jobs";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
-/// What Prometheus calls the cluster.
+/// Prometheus job name of the cluster.
 const JOB: &str = "conclave";
 
-/// A span as a reader of traces sees it.
+/// A span as the collector received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Seen {
     service: String,
@@ -71,7 +71,7 @@ impl TraceService for Collector {
 }
 
 impl Collector {
-    /// Serves as long as the test runs.
+    /// Serves the collector for the rest of the test, and returns its URL.
     async fn serve(&self) -> Result<String> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
@@ -80,7 +80,7 @@ impl Collector {
         Ok(format!("http://{address}"))
     }
 
-    /// The path of a span from the caller on: `gateway SendItems > host SendItems > host queue`.
+    /// Returns each span's path from the caller, such as `gateway SendItems > host SendItems > host queue`.
     fn paths(&self) -> Vec<String> {
         let seen = self.0.lock().clone();
         let path = |span: &Seen| {
@@ -144,7 +144,7 @@ fn receive(max_items: u32) -> ReceiveItemsRequest {
     ReceiveItemsRequest { parent: QUEUE.to_owned(), max_items, ..Default::default() }
 }
 
-/// Asks as Prometheus does, and returns what comes.
+/// Sends an HTTP GET request and returns the response body.
 async fn get(address: &str, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes()).await?;
@@ -155,7 +155,7 @@ async fn get(address: &str, path: &str) -> Result<String> {
     Ok(body.to_owned())
 }
 
-/// What `promtool check metrics` has to say of a page; nothing if it is as it should be.
+/// Returns the output of `promtool check metrics` for a metrics page, which is empty if the page is valid.
 fn faults(page: &str) -> Result<String> {
     let mut promtool = Command::new("promtool");
     promtool.args(["check", "metrics"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -165,7 +165,7 @@ fn faults(page: &str) -> Result<String> {
     Ok([output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat())
 }
 
-/// Every kind of thing that a panel shows, once.
+/// Performs each kind of operation that a dashboard panel shows, once.
 async fn work(client: &Client) -> Result<()> {
     let item = || NewItem { body: "a".into(), ..Default::default() };
     let items = vec![item(), item(), item()];
@@ -177,7 +177,7 @@ async fn work(client: &Client) -> Result<()> {
     let request = AckDeliveriesRequest { parent: parent.clone(), deliveries: done, ..Default::default() };
     client.ack_deliveries(request).await?;
     client.nack_deliveries(NackDeliveriesRequest { parent, deliveries: given_back, ..Default::default() }).await?;
-    // A call that fails is shown, too.
+    // The dashboards also show failed calls.
     let unknown = GetQueueRequest { name: "rooms/lab/queues/unknown".to_owned(), ..Default::default() };
     ensure!(client.get_queue(unknown).await.is_err(), "there is an unknown queue");
     Ok(())
@@ -200,7 +200,7 @@ fn queries() -> Result<Vec<(String, String)>> {
     Ok(queries)
 }
 
-/// How many series a query returns.
+/// Returns the number of series that a query yields.
 async fn series(prometheus: &str, query: &str) -> Result<usize> {
     let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
     let answer: Value = serde_json::from_str(&get(prometheus, &format!("/api/v1/query?query={encoded}")).await?)?;
@@ -241,7 +241,7 @@ async fn prometheus_likes_every_page_and_has_data_for_every_panel() -> Result<()
         prometheus.start()?;
         let queries = queries()?;
         eventually("data for every panel", || async {
-            // What is shown are rates, so it goes on.
+            // The panels show rates, so keep generating load.
             work(&client).await?;
             for (title, query) in &queries {
                 if series(&address, query).await? == 0 {

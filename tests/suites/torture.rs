@@ -1,7 +1,7 @@
-//! All faults at random against a loaded cluster of real processes; nothing that was acknowledged may be lost, doubled,
-//! reordered or made up.
+//! Injects all kinds of faults at random into a loaded cluster of real processes. No acknowledged write may be lost,
+//! duplicated or reordered, and no unwritten value may appear.
 //!
-//! `cargo xtask torture --minutes N` runs the first of these for as long as it is told to.
+//! `cargo xtask torture --minutes N` runs the first test for N minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use conclave_tests::site::{Layout, enclosed};
 use conclave_tests::torture::{self, Options};
 use conclave_workload::dice::seed_of_run;
 
-/// How long, in seconds; without it, what the test command can afford.
+/// Environment variable with the run's duration in seconds. Default: [`DEFAULT_SECONDS`].
 const SECONDS: &str = "CONCLAVE_TORTURE_SECONDS";
 const DEFAULT_SECONDS: u64 = 60;
-/// Where the summary goes.
+/// Environment variable that names the file for the summary.
 const REPORT: &str = "CONCLAVE_REPORT";
-/// The run on a machine that allows nothing but processes.
+/// Duration of the run that needs no privileges, because it has no disk, network or clock faults.
 const PROCESSES_ALONE: Duration = Duration::from_secs(20);
-/// To start, to read everything back, and to judge it.
+/// Extra time for starting the cluster, reading all data back and checking the history.
 const AROUND_IT: Duration = Duration::from_secs(300);
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;

@@ -1,5 +1,5 @@
-//! A recorded paper is typed through the gateway into a queue of four real processes, and rebuilt on the other side,
-//! while the host that leads the room is killed with SIGKILL and comes back.
+//! Sends a recorded editing trace through the gateway to a queue on a cluster of four real processes, and rebuilds the
+//! text from the deliveries. Meanwhile the room's leader is killed with SIGKILL and restarted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use conclave_tests::progress::Progress;
 use conclave_tests::trace::{self, Text, Trace};
 use conclave_tests::typist::type_and_rebuild;
 
-/// Longest time that clients may stand still while a host is lost and another takes over.
+/// Maximum time that clients may be blocked during a failover.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
 fn report(what: &str, progress: &Progress) -> Result<()> {
     let (gap, at) = progress.longest_gap();
@@ -28,7 +28,7 @@ async fn a_typed_paper_survives_the_loss_of_its_host() {
         let (sent, acked) = (Arc::new(Progress::begin()), Arc::new(Progress::begin()));
         let typing =
             type_and_rebuild(&client, "paper", "edits", Arc::new(transactions), 3, sent.clone(), acked.clone());
-        // Midway through the typing; the consumers are behind it.
+        // Kill the leader halfway through the sends, while the consumers lag behind.
         let losing = lose_leader(cluster.clone(), "paper", &sent, count / 2);
         let (text, ()) = tokio::try_join!(typing, losing)?;
         report("sends", &sent)?;
@@ -80,7 +80,7 @@ async fn sixty_four_sessions_each_keep_their_own_order_through_the_loss_of_a_hos
     .await;
 }
 
-/// Adds one session's progress to the sum as it comes.
+/// Keeps adding one session's event count to the total, until it reaches `until`.
 async fn forward(one: &Progress, all: &Progress, until: u64) -> Result<()> {
     let mut look = tokio::time::interval(Duration::from_millis(20));
     let mut seen = 0;

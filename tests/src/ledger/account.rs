@@ -1,4 +1,4 @@
-//! Compares a book with what its room holds.
+//! Compares the record of acknowledged writes with the contents of the room.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,28 +16,28 @@ use super::book::{Book, Kind};
 use super::{Shelf, lock};
 use conclave_workload::patience::eventually;
 
-/// A room that is read without a word for so long does not serve.
+/// Timeout for the next update while reading a room's log.
 const SILENT_FOR: Duration = Duration::from_secs(15);
-/// Most items of one receive.
+/// Maximum number of items per receive.
 const ITEMS_AT_ONCE: u32 = 128;
-/// Of an item that is taken out here. An acknowledgement that gets lost brings it back after this time.
+/// Lease of the items received here. If an ack is lost, the item is delivered again after this time.
 const LEASE: Duration = Duration::from_secs(30);
-/// Violations that are told one by one; more do not say more.
+/// Maximum number of violations that are described individually.
 const MAX_TOLD: usize = 20;
 
-/// What a comparison found.
+/// Result of a comparison.
 #[derive(Debug, Default, Clone)]
 pub struct Account {
-    /// Acknowledged writes that were looked for.
+    /// Number of acknowledged writes that were checked.
     pub acknowledged: u64,
-    /// Those of which nobody can know.
+    /// Number of writes with an unknown outcome.
     pub unknown: u64,
     pub reads: u64,
-    /// Acknowledged and not there.
+    /// Number of acknowledged writes that are missing.
     pub lost: u64,
-    /// There and written by nobody, or not with these bytes.
+    /// Number of stored values that the writer never wrote, or wrote with different bytes.
     pub phantom: u64,
-    /// There more than once, or out of order, or again after it was done.
+    /// Number of values that are duplicated, out of order, or delivered again after their ack.
     pub disordered: u64,
     pub stale_reads: u64,
     told: Vec<String>,
@@ -84,11 +84,11 @@ impl fmt::Display for Account {
     }
 }
 
-/// What a room held, in its order.
+/// Revisions and bodies of a room's messages, in log order.
 type Log = Vec<(u64, Bytes)>;
 
 pub async fn of_room(client: &Client, book: &Shelf) -> Result<Account> {
-    // Before the room is read: what is acknowledged meanwhile need not be in what is read.
+    // Copy the acknowledged writes first: a write acknowledged during the read need not appear in its result.
     let (room, messages, items) = {
         let book = lock(book);
         (book.room().to_owned(), book.messages.clone(), book.items.clone())
@@ -159,7 +159,7 @@ fn compare_items(book: &Book, acknowledged: &BTreeMap<u64, u64>, account: &mut A
     }
 }
 
-/// The whole log as it is now.
+/// Reads the room's complete current log.
 async fn read_log(client: &Client, room: &str) -> Result<Log> {
     let mut stream = client.follow_messages(FollowMessagesRequest { parent: room.into(), after_revision: 0 }).await?;
     let mut log = Log::new();
@@ -179,7 +179,7 @@ async fn read_log(client: &Client, room: &str) -> Result<Log> {
     }
 }
 
-/// Takes out and acknowledges all items that wait.
+/// Receives and acks all waiting items.
 async fn drain(client: &Client, book: &Shelf, account: &mut Account) -> Result<()> {
     let queue = lock(book).queue();
     loop {

@@ -1,4 +1,4 @@
-//! What one room's writer asked and was told.
+//! Records the writes submitted to one room and their acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use conclave_workload::dice::Dice;
 
-/// Longest body; the shortest is what names it.
+/// Maximum random padding of a body. The shortest body holds only its number, kind and room.
 const MAX_PADDING: usize = 400;
 
-/// The room's messages, or its items.
+/// Kind of write: a room message or a queue item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Message,
@@ -21,17 +21,17 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Book {
     room: String,
-    /// Numbers up to here were asked for; messages and items share them.
+    /// Highest number submitted so far. Messages and items share one sequence of numbers.
     asked: u64,
     /// The highest number that was acknowledged.
     acknowledged: u64,
     /// Revisions of acknowledged messages by number.
     pub messages: BTreeMap<u64, u64>,
-    /// Places of acknowledged items by number.
+    /// Queue positions of acknowledged items, by number.
     pub items: BTreeMap<u64, u64>,
-    /// Every item that was ever received: its number by its place.
+    /// Numbers of all items received so far, by queue position.
     pub received: BTreeMap<u64, u64>,
-    /// Places of items whose acknowledgement was acknowledged.
+    /// Queue positions of items whose ack the cluster has confirmed.
     pub done: BTreeSet<u64>,
     pub unknown: u64,
     pub refused: u64,
@@ -78,18 +78,18 @@ impl Book {
         self.acknowledged
     }
 
-    /// The highest revision that any answer has told.
+    /// Returns the highest revision seen in any response.
     pub fn highest_revision(&self) -> u64 {
         self.highest_revision
     }
 
-    /// The next number, and the body that goes with it.
+    /// Allocates the next number and returns it with its body.
     pub fn ask(&mut self, kind: Kind) -> (u64, Bytes) {
         self.asked += 1;
         (self.asked, self.body(kind, self.asked))
     }
 
-    /// What was, or would be, written under a number.
+    /// Generates the body for a number, deterministically.
     pub fn body(&self, kind: Kind, number: u64) -> Bytes {
         let mut dice = Dice::new(number);
         let letters = (0..dice.roll(MAX_PADDING)).map(|_| char::from(b'a' + dice.roll(26) as u8));
@@ -97,7 +97,7 @@ impl Book {
         format!("{number} {kind:?} {} {padding}", self.room).into()
     }
 
-    /// The number that a body claims; none when it is not what that number's body is.
+    /// Parses the number from a body. Returns `None` if the body differs from the one generated for that number.
     pub fn number_of(&self, kind: Kind, body: &Bytes) -> Option<u64> {
         let text = std::str::from_utf8(body).ok()?;
         let number = text.split_once(' ')?.0.parse().ok()?;
@@ -114,7 +114,7 @@ impl Book {
         self.note(number, revision);
     }
 
-    /// A read was answered with `revision`, and `known` had been acknowledged before it was asked.
+    /// Records a read that returned `revision`. `known` is the highest revision acknowledged before the read began.
     pub fn note_read(&mut self, known: u64, revision: u64) {
         self.reads += 1;
         if revision < known {

@@ -1,4 +1,4 @@
-//! Writes in one room, a few requests in flight, and opens another session when one is lost.
+//! Writes to one room with several requests in flight, and opens a new session when the current one is lost.
 
 use std::time::Duration;
 
@@ -13,13 +13,14 @@ use tokio::time::Interval;
 use super::book::Kind;
 use super::{Shelf, lock};
 
-/// Between two requests of one writer: fifty a second and room fill logs and tables, and leave two cores time.
+/// Interval between two requests of one writer. Fifty per second and room fill logs and SST files without saturating
+/// two cores.
 const PACE: Duration = Duration::from_millis(20);
-/// Requests in flight: a fault finds some written, some sent and some under way.
+/// Maximum number of requests in flight, so that a fault hits requests at different stages.
 const IN_FLIGHT: usize = 16;
-/// One of so many requests sends an item, the others post a message.
+/// Every n-th request sends an item. The others post a message.
 const ITEM_EVERY: u64 = 8;
-/// Before another session is tried: the cluster may be without a majority.
+/// Delay before retrying to open a session. The cluster may have no quorum.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 struct Answer {
@@ -48,7 +49,7 @@ pub async fn write(client: Client, book: Shelf, mut stop: watch::Receiver<bool>)
     Ok(())
 }
 
-/// Until it is lost, or it is time to stop and everything is answered.
+/// Writes until the session is lost or the writer is stopped, then waits for all responses.
 async fn use_session(session: &Session, book: &Shelf, pace: &mut Interval, stop: &mut watch::Receiver<bool>) {
     let mut in_flight: FuturesUnordered<BoxFuture<'static, Answer>> = FuturesUnordered::new();
     let mut is_lost = false;
@@ -81,13 +82,13 @@ fn ask(session: &Session, book: &Shelf) -> BoxFuture<'static, Answer> {
     }
 }
 
-/// Whether the session is lost.
+/// Records a response. Returns true if the session is lost.
 fn note(book: &Shelf, answer: Answer) -> bool {
     let mut book = lock(book);
     match answer.told {
         Ok(Told::Message { revision }) => book.note_message(answer.number, revision),
         Ok(Told::Item { place, revision }) => book.note_item(answer.number, place, revision),
-        // The cluster has room for more again in a moment.
+        // Overload is temporary, so the session stays usable.
         Err(error) if error.reason == Some(ErrorReason::Overloaded) => book.refused += 1,
         Err(_) => {
             book.unknown += 1;

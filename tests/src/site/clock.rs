@@ -1,8 +1,7 @@
-//! The wall clock that one host sees, through libfaketime: a library that is loaded before all others and answers for
-//! the system's clock.
+//! Controls the wall clock of one host through libfaketime, a preloaded library that intercepts clock calls.
 //!
-//! The offset stands in a file that it reads at every look at the clock, so that a jump happens while the host runs.
-//! Monotonic clocks are left alone: a jump of the wall clock is what an operator or a time server can cause.
+//! The library reads the offset from a file at every clock call, so the clock can jump while the host runs. Monotonic
+//! clocks are unchanged, because an operator or a time server can only make the wall clock jump.
 
 use std::path::{Path, PathBuf};
 
@@ -17,14 +16,14 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that tells the right time so far.
+    /// Creates a clock with offset zero.
     pub fn new(folder: &Path, name: &str) -> Result<Clock> {
         let clock = Clock { offset: folder.join(format!("{name}.clock")) };
         clock.set(0)?;
         Ok(clock)
     }
 
-    /// What a process finds in its environment to live by this clock.
+    /// Returns the environment variables that make a process use this clock.
     pub fn environment(&self) -> Result<Vec<(String, String)>> {
         let own = [
             ("LD_PRELOAD", library()?.display().to_string()),
@@ -35,9 +34,9 @@ impl Clock {
         Ok(own.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())
     }
 
-    /// So many seconds before or after the right time.
+    /// Sets the offset from the real time, in seconds.
     pub fn set(&self, seconds: i64) -> Result<()> {
-        // Whole at every moment: whoever reads an empty file would see the right time for a blink.
+        // Replace the file atomically. A host that read an empty file would briefly see the real time.
         let next = self.offset.with_extension("next");
         std::fs::write(&next, format!("{seconds:+}\n"))?;
         std::fs::rename(next, &self.offset)?;
@@ -45,7 +44,7 @@ impl Clock {
     }
 }
 
-/// Where the library is installed.
+/// Returns the path of the installed libfaketime.
 pub fn library() -> Result<PathBuf> {
     let by_architecture = std::fs::read_dir("/usr/lib")?.flatten().map(|entry| entry.path().join(LIBRARY));
     let found = by_architecture.into_iter().find(|path| path.is_file());

@@ -1,4 +1,4 @@
-//! Damage of a stopped host's files: what a bad disk, a bad cable or a careless person does to them.
+//! Damages the files of a stopped host, as a bad disk, a bad cable or an operator's mistake would.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -12,39 +12,39 @@ use conclave_workload::dice::Dice;
 /// A part of a host's store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
-    /// The write-ahead log: what was written last.
+    /// The write-ahead log, which holds the most recent writes.
     Log,
-    /// Tables: what was flushed.
+    /// SST files, which hold the flushed data.
     Table,
-    /// The list of the tables that count.
+    /// The RocksDB manifest, which lists the live SST files.
     Manifest,
-    /// Which manifest counts.
+    /// The `CURRENT` file, which names the active manifest.
     Current,
-    /// How far the log was synced.
+    /// The `SYNCED` file, which records how far the log was synced.
     Synced,
-    /// Parts of a snapshot that wait to be taken in.
+    /// Staged snapshot files that wait to be ingested.
     Staged,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     FlipBit,
-    /// Everything from some byte on is gone.
+    /// Truncates the file at a random offset.
     Truncate,
     Remove,
 }
 
-/// What was done to which file.
+/// Record of the damage done to one file.
 #[derive(Debug, Clone)]
 pub struct Damage {
     pub part: Part,
     pub kind: Kind,
     pub file: PathBuf,
-    /// The byte that was changed, or the length that is left.
+    /// Offset of the changed byte, or the length after truncation.
     pub at: u64,
-    /// The file's length before.
+    /// Length of the file before the damage.
     pub of: u64,
-    /// The byte that is there now.
+    /// Value of the byte after the bit flip.
     byte: Option<u8>,
     bit: usize,
 }
@@ -67,7 +67,7 @@ impl Part {
     }
 }
 
-/// Damages one file of this part, at a place that the dice choose; none when there is no such file with bytes in it.
+/// Damages a random file of this part at a random offset. Returns `None` if the part has no non-empty file.
 pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
     let files = files(data, part)?;
     if files.is_empty() {
@@ -86,8 +86,8 @@ pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Op
 }
 
 impl Damage {
-    /// Flips a bit back that is still as it was left, and says whether it was. The file may be in use: who has not read
-    /// it yet reads what was written.
+    /// Reverts the bit flip if the damaged byte is still there, and returns true if it was. The file may be in use: a
+    /// host that has not read the byte yet sees the original value.
     pub fn take_back(&self) -> Result<bool> {
         let Some(flipped) = self.byte else { return Ok(false) };
         let Ok(file) = File::open(&self.file) else { return Ok(false) };
@@ -100,7 +100,7 @@ impl Damage {
     }
 }
 
-/// The files of this part that have bytes in them, with their lengths.
+/// Returns the non-empty files of this part, with their lengths.
 pub fn files(data: &Path, part: Part) -> Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     collect(&store(data)?, &mut files)?;
@@ -109,7 +109,7 @@ pub fn files(data: &Path, part: Part) -> Result<Vec<(PathBuf, u64)>> {
     Ok(files)
 }
 
-/// The folder of the store that the host lives on: of those in its data folder, the one that was begun last.
+/// Returns the folder of the host's current store, which is the newest store in its data folder.
 pub fn store(data: &Path) -> Result<PathBuf> {
     let number = |path: &Path| -> Option<u64> {
         match path.file_name()?.to_str()? {
@@ -122,7 +122,7 @@ pub fn store(data: &Path) -> Result<PathBuf> {
     newest.map(|(_, path)| path).with_context(|| format!("no store in {}", data.display()))
 }
 
-/// The host may run: what it removes meanwhile is not there.
+/// Lists files recursively. The host may be running, so files that disappear meanwhile are skipped.
 fn collect(folder: &Path, files: &mut Vec<(PathBuf, u64)>) -> Result<()> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Ok(()) };
     for entry in entries.flatten() {
@@ -136,7 +136,7 @@ fn collect(folder: &Path, files: &mut Vec<(PathBuf, u64)>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the byte that is there afterwards.
+/// Flips one bit and returns the new value of the byte.
 fn flip_bit(file: &Path, at: u64, bit: usize) -> Result<u8> {
     let file = OpenOptions::new().read(true).write(true).open(file)?;
     let mut byte = [0];

@@ -1,11 +1,10 @@
-//! A disk of a host: an ext4 filesystem in an image file.
+//! A host's disk: an ext4 filesystem in an image file.
 //!
-//! A power cut is the filesystem's shutdown ioctl in its mode without a flush of the journal: from then on nothing more
-//! reaches the image, and after mounting it again only what was synced is there. The same ioctl with the process left
-//! alive is a disk that answers every call with EIO. The ioctl is made by perl, which Debian's base system includes:
-//! every way from Rust takes unsafe code.
+//! A power cut is the filesystem's shutdown ioctl, without a journal flush. No further write reaches the image, and
+//! after a remount only synced data remains. The same ioctl with the process left running simulates a disk that fails
+//! every call with EIO. Perl, which is in Debian's base system, issues the ioctl, because Rust would need unsafe code.
 //!
-//! A full disk is one on which a file holds all blocks that were free. They are reserved and never written, so filling the
+//! A full disk is simulated by a file that reserves all free blocks. The blocks are never written, so filling even the
 //! largest disk takes no time and no space on the machine.
 
 use std::ffi::OsStr;
@@ -19,21 +18,20 @@ use rustix::io::Errno;
 
 use super::tools::tool;
 
-/// Opens all of its arguments, then shuts all of their filesystems down, as close together as can be.
+/// Perl script that opens all its arguments, then shuts down their filesystems as close together as possible.
 /// 0x8004587d is `_IOR('X', 125, u32)`, and mode 2 takes effect without flushing the journal.
 const SHUT_DOWN: &str = r#"
     my @files = map { open(my $file, "<", $_) or die "$_: $!\n"; $file } @ARGV;
     for my $file (@files) { my $mode = pack("L", 2); ioctl($file, 0x8004587d, $mode) or die "shutdown: $!\n" }
 "#;
-/// For `mkfs.ext4`, so that a large disk is made as fast as a small one, and its image stays small: all blocks are for
-/// everybody, as tests run as the administrator; few files, a short journal, and tables of inodes that are written when they
-/// are used.
+/// Options for `mkfs.ext4` that make a large disk fast to format and keep its image small: few inodes, a short journal,
+/// and lazily initialised inode tables. No blocks are reserved for root, because the tests run as root.
 const FORMAT: &str = "-q -F -m 0 -N 16384 -J size=32 -E lazy_itable_init=1,lazy_journal_init=1,nodiscard";
 /// `discard` makes the image shrink when files are deleted.
 const MOUNT: &str = "loop,discard,noinit_itable";
 /// More bytes than any disk has.
 const EVERYTHING: u64 = 1 << 40;
-/// How long a filesystem may stay in use after the last process on it was reaped.
+/// Maximum time that a filesystem may stay busy after its last process was reaped.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -43,7 +41,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes and mounts a disk of this size; the image takes up what is written to it.
+    /// Creates and mounts a disk of this size. The image is sparse.
     pub fn new(folder: &Path, name: &str, mib: u64) -> Result<Disk> {
         let disk = Disk { image: folder.join(format!("{name}.ext4")), mounted_at: folder.join(name) };
         File::create_new(&disk.image)?.set_len(mib << 20)?;
@@ -58,17 +56,17 @@ impl Disk {
         &self.mounted_at
     }
 
-    /// What was not synced is gone when the disk is used again; nobody may use it now.
+    /// Remounts the disk, which discards unsynced data after a shutdown. No process may be using the disk.
     pub fn mount_again(&self) -> Result<()> {
         self.unmount()?;
         self.mount()
     }
 
-    /// Takes all space that is left; again, if some has become free since.
+    /// Fills all free space. Can be called again if space has been freed since.
     pub fn fill(&self) -> Result<()> {
         let filler = OpenOptions::new().create(true).append(true).open(self.filler())?;
         let length = filler.metadata()?.len();
-        // The file gets all blocks that are free, and the call fails because those are too few.
+        // The file gets all free blocks, and then the call fails with ENOSPC.
         match fallocate(&filler, FallocateFlags::empty(), length, EVERYTHING) {
             Err(Errno::NOSPC) => Ok(()),
             Err(error) => Err(error).context("fill the disk"),
@@ -76,7 +74,7 @@ impl Disk {
         }
     }
 
-    /// Gives back what [`Disk::fill`] took.
+    /// Frees the space that [`Disk::fill`] reserved.
     pub fn free(&self) -> Result<()> {
         std::fs::remove_file(self.filler()).context("the disk was not filled")
     }
@@ -102,14 +100,14 @@ impl Disk {
     }
 }
 
-/// No process may hold the disk any more, or it stays mounted until the test's namespace ends.
+/// Unmounts the disk. If a process still uses it, it stays mounted until the test's namespace ends.
 impl Drop for Disk {
     fn drop(&mut self) {
         let _ = tool("umount", &[&self.mounted_at]);
     }
 }
 
-/// Cuts disks off where they are: nothing that is not on them yet ever will be.
+/// Shuts down the disks' filesystems at once. Data that is not yet on a disk never reaches it.
 pub fn shut_down(disks: &[&Disk]) -> Result<()> {
     ensure!(!disks.is_empty(), "no disk is named");
     let mut arguments = vec!["-e".as_ref(), SHUT_DOWN.as_ref()];

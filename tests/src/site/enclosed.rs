@@ -1,12 +1,12 @@
-//! Runs a test in namespaces of its own: network, mounts and processes.
+//! Runs a test in its own network, mount and PID namespaces.
 //!
-//! Bridges, firewall rules, mounted images and servers then exist for the test alone and end with it, however it ends:
-//! when the first process of a process namespace is killed, the kernel kills all others, and what was mounted or
-//! plugged goes with the last of them. The test executable starts itself again through `unshare`, because a process
-//! cannot enter a process namespace and a thread must not be moved alone without unsafe code.
+//! Bridges, firewall rules, mounted images and servers then exist only for the test and are removed however it ends.
+//! When the first process of a PID namespace dies, the kernel kills all others, and mounts and network devices
+//! disappear with the last one. The test executable re-executes itself through `unshare`, because a process cannot
+//! enter a PID namespace, and moving a single thread needs unsafe code.
 //!
-//! Where the rights or tools are missing, the test says so aloud and counts as skipped. A test that needs nothing of the
-//! kind runs where it is. One such test at a time: two clusters on two cores would measure each other.
+//! If privileges or tools are missing, the test prints a notice and counts as skipped. A test without such needs runs
+//! directly. Only one such test runs at a time, because two clusters on two cores would distort each other's timings.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -18,25 +18,26 @@ use anyhow::{Context, Result, anyhow};
 use super::clock;
 use super::tools::{has_tool, tool, tool_line};
 
-/// Set in the process that runs inside.
+/// Environment variable that is set in the process inside the namespaces.
 const INSIDE: &str = "CONCLAVE_ENCLOSED_TEST";
-/// Namespaces of a test: those of its network, its mounts and its processes, which all end when the first one ends.
+/// Flags for `unshare`: new network, mount and PID namespaces, which all end when the first process exits.
 const UNSHARE: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// What a test needs of the machine beside the namespaces.
+/// A machine capability that a test needs in addition to the namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     /// Loop devices with ext4 on them, and the ioctl that shuts a filesystem down.
     Images,
-    /// Virtual wires, a bridge, and a firewall on each end.
+    /// veth pairs, a bridge, and iptables.
     Wires,
-    /// A library that shows a process another time.
+    /// libfaketime, which changes the time that a process sees.
     Clocks,
 }
 
-/// Runs `test`, whose name is that of the function that calls this, inside. Panics when it fails or takes too long.
+/// Runs `test` inside the namespaces. `name` is the name of the calling function. Panics if the test fails or times
+/// out.
 pub fn enclosed<F>(name: &str, needs: &[Need], within: Duration, test: impl FnOnce() -> F)
 where
     F: Future<Output = Result<()>>,
@@ -52,14 +53,13 @@ where
         run_again_inside(name)
     };
     if let Err(error) = ran {
-        // Without its backtrace, which says nothing that the contexts do not.
+        // Omit the backtrace, which adds nothing to the error's context chain.
         panic!("{error:#}");
     }
 }
 
-/// Names of network namespaces are files below /run, which must be this test's own. So must be /dev/shm, where
-/// libfaketime names what a process keeps there by its id, and ids begin anew in each namespace. And a new network has no
-/// loopback.
+/// Mounts a private /run and /dev/shm, and brings up loopback, which is down in a new network namespace. /run holds the
+/// names of network namespaces. In /dev/shm, libfaketime names files by process id, and ids restart in each namespace.
 fn prepare_inside() -> Result<()> {
     tool_line("mount -t tmpfs tmpfs /run")?;
     tool_line("mount -t tmpfs tmpfs /dev/shm")?;
@@ -75,7 +75,7 @@ fn run_again_inside(name: &str) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
-    // Its standard output holds a result line that would be counted beside ours.
+    // Capture the child's stdout. Otherwise its test result line would be counted in addition to ours.
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {
@@ -117,10 +117,11 @@ fn inside(script: &str) -> Result<()> {
     tool("unshare", &[&UNSHARE[..], &["sh", "-c", &script]].concat()).map(drop)
 }
 
-/// Past the capture of the test's output, on lines of their own: people read the one, the task runner counts the other.
+/// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
+/// counts.
 fn say_skipped(name: &str, reason: &str) {
     let reason = reason.replace('\n', " ");
-    // A terminal that is gone is no reason to fail.
+    // Ignore write errors: a closed terminal must not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {name}: {reason}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {name}: {reason}");
 }

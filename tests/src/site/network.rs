@@ -1,14 +1,14 @@
-//! A network of the hosts: each in a namespace of its own, on a wire to a bridge in the test's namespace.
+//! A virtual network: each host has its own namespace, connected by a veth pair to a bridge in the test's namespace.
 //!
 //! The gateway and the clients are in the test's namespace, so a host can be cut off from its peers, from the gateway,
-//! or from both, and in one direction alone. A cut is a firewall rule that drops packets without a word, which is what a
-//! broken network does; connections stay open until somebody's patience ends.
+//! or from both, also in only one direction. A partition is a firewall rule that silently drops packets, as a broken
+//! network does. Connections stay open until they time out.
 
 use anyhow::{Context, Result, ensure};
 
 use super::tools::tool_line;
 
-/// The address of the test's own namespace on the bridge, where the gateway is.
+/// Address of the test's namespace on the bridge. The gateway listens on it.
 pub const EDGE: &str = "10.77.0.254";
 const PORT: u16 = 7100;
 
@@ -18,7 +18,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Plugs it together. The namespace it is made in must be the test's own.
+    /// Creates the bridge and the hosts' namespaces. Must run in the test's own network namespace.
     pub fn new(hosts: usize) -> Result<Network> {
         tool_line("ip link add switch type bridge")?;
         tool_line(&format!("ip address add {EDGE}/24 dev switch"))?;
@@ -35,24 +35,24 @@ impl Network {
         Ok(Network { hosts })
     }
 
-    /// Where a host listens.
+    /// Returns the listen address of a host.
     pub fn address(&self, index: usize) -> String {
         format!("{}:{PORT}", ip(index))
     }
 
-    /// What runs a command where the host is. Not `ip netns exec`: that takes a copy of all mounts along, which keeps
-    /// the disks of other hosts in use.
+    /// Returns the command prefix that runs a program in a host's namespace. `ip netns exec` is unsuitable: it copies
+    /// all mounts, which keeps the disks of other hosts busy.
     pub fn inside(&self, index: usize) -> Vec<String> {
         vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", namespace(index)), "--".to_owned()]
     }
 
-    /// Nothing reaches the host, and nothing comes from it.
+    /// Drops all packets to and from the host.
     pub fn isolate(&self, index: usize) -> Result<()> {
         firewall(index, "--append INPUT --in-interface eth0 --jump DROP")?;
         firewall(index, "--append OUTPUT --out-interface eth0 --jump DROP")
     }
 
-    /// The gateway still reaches the host, and its peers do not, nor it them.
+    /// Drops all packets between the host and its peers. The gateway still reaches the host.
     pub fn isolate_from_peers(&self, index: usize) -> Result<()> {
         for peer in (0..self.hosts).filter(|peer| *peer != index) {
             self.cut_one_way(peer, index)?;
@@ -61,17 +61,17 @@ impl Network {
         Ok(())
     }
 
-    /// What `from` sends does not reach `to`; what `to` sends still reaches `from`.
+    /// Drops packets from `from` to `to`, but not in the other direction.
     pub fn cut_one_way(&self, from: usize, to: usize) -> Result<()> {
         firewall(to, &format!("--append INPUT --source {} --jump DROP", ip(from)))
     }
 
-    /// Ends all cuts.
+    /// Heals all partitions.
     pub fn heal(&self) -> Result<()> {
         (0..self.hosts).try_for_each(|index| firewall(index, "--flush"))
     }
 
-    /// Packets that rules of a host have dropped: proof that a cut was one.
+    /// Returns the number of packets that a host's firewall has dropped, as proof that a partition took effect.
     pub fn dropped(&self, index: usize) -> Result<u64> {
         let name = namespace(index);
         let rules = tool_line(&format!("nsenter --net=/run/netns/{name} -- iptables --wait --list --verbose --exact"))?;
@@ -84,10 +84,10 @@ impl Network {
     }
 }
 
-/// Drops all packets of the open connections to `host:port`, as if the machine at the other end were gone. New connections
-/// get through, as to an address that leads to another machine by then.
+/// Drops all packets of the open connections to `host:port`, as if the remote machine were gone. New connections
+/// succeed, as if the address now led to another machine.
 ///
-/// Acts on the present network namespace, which must be the test's own.
+/// Acts on the current network namespace, which must be the test's own.
 pub fn drop_packets(address: &str) -> Result<()> {
     let port = port_of(address)?;
     let connections = tool_line(&format!("ss --no-header --numeric --tcp state established dport = :{port}"))?;

@@ -1,7 +1,7 @@
-//! Who starts a host again when it has ended by itself: what an orchestrator does, in a few lines.
+//! Restarts hosts that have exited by themselves, like a minimal orchestrator.
 //!
-//! A host ends itself when its disk fails, when its disk is full and when its store is damaged, and counts on being
-//! started again. The wait before a further start keeps a host that cannot live yet from taking the machine for itself.
+//! A host exits when its disk fails, its disk is full or its store is damaged, and expects to be restarted. A delay
+//! before each restart keeps a crash-looping host from monopolising the machine.
 
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
@@ -10,24 +10,24 @@ use anyhow::{Result, ensure};
 
 use crate::cluster::Cluster;
 
-/// Between two starts of one host.
+/// Delay between a host's exit and its restart.
 const START_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// More ends than this mean that starting again does not help. A full disk of ten seconds takes twenty of them.
+/// Maximum number of host exits before the supervisor gives up. A disk that is full for ten seconds causes twenty.
 const MAX_ENDINGS: usize = 2_000;
 
-/// A host has ended without having been told to.
+/// A host exit that the test did not request.
 #[derive(Debug, Clone)]
 pub struct Ending {
     pub host: usize,
     pub status: ExitStatus,
-    /// When it was noticed.
+    /// Time at which the supervisor noticed the exit.
     pub at: Instant,
 }
 
 #[derive(Debug)]
 pub struct Supervisor {
     endings: Vec<Ending>,
-    /// Hosts that have ended, with the time from which they may be started.
+    /// For each host that has exited, the earliest time of its restart.
     waiting: Vec<Option<Instant>>,
 }
 
@@ -36,7 +36,7 @@ impl Supervisor {
         Supervisor { endings: Vec::new(), waiting: vec![None; hosts] }
     }
 
-    /// One round: notes who has ended, and starts whose wait is over. Hosts that a test has stopped are left alone.
+    /// Records new exits and restarts the hosts whose delay is over. Hosts that a test has stopped are left alone.
     pub fn look(&mut self, cluster: &mut Cluster) -> Result<Vec<Ending>> {
         let now = Instant::now();
         let mut noticed = Vec::new();
@@ -47,7 +47,7 @@ impl Supervisor {
             }
             if self.waiting[host].is_some_and(|from| from <= now) {
                 self.waiting[host] = None;
-                // A test that has started it meanwhile was quicker.
+                // The test may have started the host in the meantime.
                 if !cluster.is_host_running(host) {
                     cluster.start_host(host)?;
                 }
@@ -58,7 +58,7 @@ impl Supervisor {
         Ok(noticed)
     }
 
-    /// A test has taken this host into its own hands: it is not started here, until it ends by itself once more.
+    /// Cancels a host's pending restart, because the test now controls the host. Supervision resumes at its next exit.
     pub fn leave(&mut self, host: usize) {
         self.waiting[host] = None;
     }

@@ -1,4 +1,4 @@
-//! The system's own tools, run as commands: what they do needs rights, not code of ours.
+//! Runs system tools, such as `ip` and `mount`, as child processes.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-/// Runs a tool to its end; what it complains about becomes the error.
+/// Runs a tool and returns its stdout. If the tool fails, the error contains its stderr.
 pub fn tool<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<String> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null());
@@ -16,14 +16,14 @@ pub fn tool<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The same with the arguments in one string, separated by blanks.
+/// Like [`tool`], with the program and its arguments in one space-separated string.
 pub fn tool_line(line: &str) -> Result<String> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let (program, arguments) = words.split_first().context("an empty command")?;
     tool(program, arguments)
 }
 
-/// Whether a program can be found.
+/// Returns true if the program is on the `PATH`.
 pub fn has_tool(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| Path::new(&folder).join(program).is_file())

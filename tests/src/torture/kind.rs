@@ -1,4 +1,4 @@
-//! The kinds of faults: how often each comes, whom it takes, how long it lasts.
+//! Defines the kinds of faults, with the frequency, target hosts and duration of each.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use crate::site::{Clocks, Disks, Layout, Wires};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// SIGKILL to the host that leads a room, with nothing else wrong: what failover is measured by.
+    /// SIGKILL to a room's leader while no other fault is active. Used to measure failover time.
     KillLeader,
     Kill,
     KillMajority,
@@ -17,7 +17,7 @@ pub enum Kind {
     Pause,
     PauseMajority,
     RestartGateway,
-    /// Nothing reaches the host.
+    /// All packets to and from the host are dropped.
     Isolate,
     /// The gateway reaches the host, its peers do not.
     CutFromPeers,
@@ -28,19 +28,19 @@ pub enum Kind {
     DiskError,
     /// The host's disk has no space, and later has space again.
     DiskFull,
-    /// The same, and a moment later the host is killed: what it wrote since may not be synced.
+    /// A full disk, followed shortly by SIGKILL. Writes since the full disk may not be synced.
     DiskFullThenKill,
     ClockJump,
     /// A file of a stopped host is changed.
     Damage,
 }
 
-/// Whom a fault takes.
+/// The hosts that a fault targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victims {
     Nobody,
     One,
-    /// One that leads a room, and nobody else may be in trouble.
+    /// One host that leads a room, while no other host has a fault.
     Leader,
     Two,
     Majority,
@@ -70,7 +70,7 @@ impl Kind {
         Kind::Damage,
     ];
 
-    /// Those that a site of this layout can suffer.
+    /// Returns the kinds of faults that a site with this layout supports.
     pub fn possible(layout: &Layout) -> Vec<Kind> {
         let has_images = matches!(layout.disks, Disks::Images { .. });
         let has_wires = layout.wires == Wires::Namespaces;
@@ -85,7 +85,7 @@ impl Kind {
         Kind::ALL.into_iter().filter(can).collect()
     }
 
-    /// How often it comes, against the others: what happens to one host happens more often than what happens to all.
+    /// Returns the relative frequency of this kind. Single-host faults are more frequent than cluster-wide ones.
     pub fn weight(self) -> usize {
         match self {
             Kind::KillLeader => 5,
@@ -107,18 +107,18 @@ impl Kind {
         }
     }
 
-    /// From its beginning to its healing: shortest and longest. What takes a majority is short, so that a run keeps
+    /// Returns the minimum and maximum duration of this kind. Faults that hit a majority are short, so that a run keeps
     /// making progress.
     pub fn lasts(self) -> (Duration, Duration) {
         let range = match self {
             Kind::RestartGateway => (0, 0),
             Kind::KillMajority | Kind::KillAll | Kind::PowerCutMajority | Kind::PowerCutAll => (500, 2_500),
-            // Longer than an election, or nothing comes of it.
+            // Longer than an election; otherwise the fault has no effect.
             Kind::KillLeader | Kind::Kill | Kind::Stop | Kind::PowerCut => (1_000, 6_000),
             Kind::PauseMajority => (2_000, 5_000),
             Kind::Pause | Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => (3_000, 10_000),
             Kind::DiskError => (3_000, 8_000),
-            // Long enough for a log to fill a segment: until then a host has no need of space.
+            // Long enough for the log to fill a segment. Until then, a host needs no new space.
             Kind::DiskFull | Kind::DiskFullThenKill => (4_000, 12_000),
             Kind::ClockJump => (5_000, 15_000),
             Kind::Damage => (500, 1_500),
@@ -126,23 +126,23 @@ impl Kind {
         (Duration::from_millis(range.0), Duration::from_millis(range.1))
     }
 
-    /// Firewall rules are flushed together, so there is one cut at a time.
+    /// Returns true for network partitions. Only one is active at a time, because healing flushes all firewall rules.
     pub fn is_a_cut(self) -> bool {
         matches!(self, Kind::Isolate | Kind::CutFromPeers | Kind::OneWay)
     }
 
-    /// Whether it begins only while every replica is there and has caught up: what is measured by it, or lost to it,
-    /// would else be another fault's doing.
+    /// Returns true if this fault may start only when every replica exists and has caught up. Otherwise another fault
+    /// could cause the measured delay or a data loss.
     pub fn wants_it_whole(self) -> bool {
         matches!(self, Kind::KillLeader | Kind::Damage)
     }
 
-    /// Whether it begins with a full disk.
+    /// Returns true if this fault starts by filling a disk.
     pub fn fills_a_disk(self) -> bool {
         matches!(self, Kind::DiskFull | Kind::DiskFullThenKill)
     }
 
-    /// Whether a host may end by itself because of it, and is right to.
+    /// Returns true if a host is allowed to exit because of this fault.
     pub fn ends_hosts(self) -> bool {
         matches!(self, Kind::DiskError | Kind::Damage) || self.fills_a_disk()
     }

@@ -1,15 +1,15 @@
-//! How long whom a fault hurt, read from a history: the longest time without an acknowledged write.
+//! Computes from a history the outage that each fault caused: the longest time without an acknowledged write.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_workload::history::{Fault, History};
 
-/// What follows a fault's healing counts as its doing for so long.
+/// Time after a fault is healed during which an outage is still attributed to it.
 const AFTERMATH_US: u64 = 5_000_000;
-/// Answers that were on their way when a host was killed arrive within this time.
+/// Responses that were in flight when a host was killed arrive within this time.
 const ON_ITS_WAY_US: u64 = 300_000;
-/// How long before a kill all must have been well for its failover to count.
+/// Minimum time without faults before a kill for its failover to be measured.
 const CALM_US: u64 = 2_000_000;
 
 /// Durations of one kind, sorted.
@@ -26,7 +26,7 @@ impl Distribution {
         self.0.len()
     }
 
-    /// The smallest of them that `per_cent` of them do not exceed.
+    /// Returns the nearest-rank percentile.
     pub fn percentile(&self, per_cent: usize) -> Duration {
         let rank = (self.0.len() * per_cent).div_ceil(100).max(1);
         self.0.get(rank - 1).copied().unwrap_or_default()
@@ -36,7 +36,8 @@ impl Distribution {
         self.0.last().copied().unwrap_or_default()
     }
 
-    /// How many are below each of these, and how many are not.
+    /// Returns the number of durations in each bucket. `below` holds the exclusive upper bounds, and a last bucket
+    /// holds the rest.
     pub fn histogram(&self, below: &[Duration]) -> Vec<usize> {
         let ends = below.iter().map(|end| self.0.partition_point(|duration| duration < end));
         let ends: Vec<usize> = ends.chain([self.0.len()]).collect();
@@ -44,8 +45,8 @@ impl Distribution {
     }
 }
 
-/// Per kind of fault, for each fault and each room whose leader it hit: the longest time without an acknowledged write
-/// from its beginning until shortly after its healing.
+/// Returns the outage times by kind of fault, one for each fault and each room whose leader it hit. An outage time is
+/// the longest gap between acknowledged writes, from the start of the fault until shortly after its healing.
 pub fn by_kind(history: &History) -> BTreeMap<String, Distribution> {
     let writes = writes(history);
     let mut durations: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
@@ -60,7 +61,8 @@ pub fn by_kind(history: &History) -> BTreeMap<String, Distribution> {
     durations.into_iter().map(|(kind, durations)| (kind, Distribution::of(durations))).collect()
 }
 
-/// After each fault of this kind that came alone: the time from it until its room took a write again.
+/// Returns the time from each fault of this kind to the next acknowledged write in its rooms. Skips faults that overlap
+/// another.
 pub fn failovers(history: &History, kind: &str) -> Distribution {
     let writes = writes(history);
     let mut durations = Vec::new();
@@ -92,7 +94,8 @@ fn longest(writes: &[u64], from: u64, until: u64) -> Option<Duration> {
     gaps.map(|pair| Duration::from_micros(pair[1] - pair[0].max(from))).max()
 }
 
-/// The end of the longest gap that begins around a kill: the first write after it that was not answered before it.
+/// Returns the time of the first write after a kill, ignoring responses already in flight: the end of the longest gap
+/// that starts near the kill.
 fn next_write(writes: &[u64], killed: u64) -> Option<u64> {
     let gaps = writes.windows(2).filter(|pair| pair[1] > killed && pair[0] <= killed + ON_ITS_WAY_US);
     gaps.max_by_key(|pair| pair[1] - pair[0].max(killed)).map(|pair| pair[1])

@@ -1,4 +1,4 @@
-//! A run in words and numbers, as Markdown.
+//! Formats the summary of a torture run as Markdown.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use super::stage::Stage;
 use conclave_workload::checks::{INVARIANTS, Tally, Verdict};
 use conclave_workload::history::History;
 
-/// Ends of the histogram's columns, in milliseconds.
+/// Upper bounds of the histogram's buckets, in milliseconds.
 const COLUMNS_MS: [u64; 7] = [250, 500, 1_000, 1_500, 2_000, 3_000, 5_000];
 
 pub struct Summary {
@@ -22,7 +22,7 @@ pub struct Summary {
     tally: Tally,
     outages: BTreeMap<String, Distribution>,
     failovers: Distribution,
-    /// What is wrong, or lacking.
+    /// Descriptions of the violations, or of required events that are missing.
     wrong: Vec<String>,
     violations: usize,
 }

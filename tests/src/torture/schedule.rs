@@ -1,22 +1,23 @@
-//! What fails next: every kind once in an order of the seed's, then by weight.
+//! Chooses the next fault: first every kind once, in an order set by the seed, then randomly by weight.
 //!
-//! A host suffers one fault at a time, and at most [`MOST_AT_ONCE`] faults run. What wants more hosts than are free waits
-//! while others go on; a kind that has waited long gets the stage to itself, or the rare ones would never come.
+//! A host has one fault at a time, and at most [`MOST_AT_ONCE`] faults are active. A fault that needs more hosts than
+//! are free waits while the active ones continue. No other fault starts while it waits, for a limited time; otherwise
+//! the rare kinds would never run.
 
 use std::time::Duration;
 
 use super::kind::{Kind, Victims};
 use conclave_workload::dice::Dice;
 
-/// Faults at once. With three hosts a third one finds hardly anybody left.
+/// Maximum number of concurrent faults. With three hosts, a third fault rarely finds a free host.
 const MOST_AT_ONCE: usize = 3;
-/// Between two beginnings: shortest and longest.
+/// Minimum and maximum interval between the starts of two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(2_500));
 
-/// How often what is next is found impossible before something else is next.
+/// Number of failed attempts to start the next fault before another kind is tried.
 const PATIENCE: usize = 8;
 
-/// What is to be done.
+/// A fault to inject: its kind, hosts and duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Choice {
     pub kind: Kind,
@@ -24,14 +25,13 @@ pub struct Choice {
     pub lasts: Duration,
 }
 
-/// What goes on at the moment.
+/// Current state of the cluster, as input to the schedule.
 #[derive(Debug, Clone, Default)]
 pub struct Situation {
     pub active: Vec<Choice>,
     /// Hosts that lead a room.
     pub leaders: Vec<usize>,
-    /// Every replica is there and has caught up.
-    /// Asked only when the schedule wants to know.
+    /// True if every replica exists and has caught up. Checked only when the next fault requires it.
     pub is_whole: bool,
 }
 
@@ -40,9 +40,9 @@ pub struct Schedule {
     dice: Dice,
     hosts: usize,
     kinds: Vec<Kind>,
-    /// Drawn and not yet possible, first come first.
+    /// Kinds that were drawn but not yet started, in FIFO order.
     waiting: Vec<Kind>,
-    /// How often the first of them was not possible.
+    /// Number of failed attempts to start the first waiting kind.
     in_vain: usize,
 }
 
@@ -54,17 +54,17 @@ impl Schedule {
         Schedule { dice, hosts, kinds, waiting, in_vain: 0 }
     }
 
-    /// Until the next choice.
+    /// Returns a random delay until the next fault.
     pub fn pause(&mut self) -> Duration {
         PAUSE.0 + self.dice.time(PAUSE.1 - PAUSE.0)
     }
 
-    /// Whether what is next may only begin while the cluster is whole.
+    /// Returns true if the next fault may start only when all replicas have caught up.
     pub fn wants_it_whole(&self) -> bool {
         self.waiting.first().is_some_and(|kind| kind.wants_it_whole())
     }
 
-    /// The next fault; none if what is next has to wait.
+    /// Returns the next fault, or `None` if it cannot start yet.
     pub fn choose(&mut self, situation: &Situation) -> Option<Choice> {
         if self.waiting.is_empty() {
             let drawn = self.draw();
@@ -100,7 +100,7 @@ impl Schedule {
         Kind::Kill
     }
 
-    /// Whom it takes now; none if it may not begin.
+    /// Chooses the hosts for a fault. Returns `None` if the fault cannot start now.
     fn victims(&mut self, kind: Kind, situation: &Situation) -> Option<Vec<usize>> {
         let active = &situation.active;
         let has_a_cut = active.iter().any(|choice| choice.kind.is_a_cut());

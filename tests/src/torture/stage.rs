@@ -1,4 +1,4 @@
-//! Makes faults happen at a site and heals them, and starts again what has ended, as an orchestrator would.
+//! Injects and heals faults, and restarts exited hosts as an orchestrator would.
 
 use std::time::Duration;
 
@@ -17,19 +17,20 @@ use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::load::{Begun, Faults};
 
-/// A shard without a leader does not say who leads; it is asked no longer than this.
+/// Timeout of a leader query. A shard without a leader does not answer.
 const LEADER_WITHIN: Duration = Duration::from_secs(1);
-/// A host that hands over and ends takes less.
+/// Timeout for a host to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
-/// To ask every host for its replicas.
+/// Timeout for querying the replicas of all hosts.
 const WHOLE_WITHIN: Duration = Duration::from_secs(3);
-/// How far a clock jumps.
+/// Size of a clock jump.
 const JUMP_SECONDS: i64 = 2 * 60 * 60;
-/// After a fault that ends hosts was healed, how long a host may still end because of it.
+/// Time after a fault is healed during which a host may still exit because of it.
 const AFTERMATH: Duration = Duration::from_secs(10);
-/// A host is killed at any moment below this after its disk has space again. RocksDB looks for space every five seconds.
+/// Maximum random delay between freeing a full disk and killing its host. RocksDB checks for free space every five
+/// seconds.
 const KILLED_WITHIN: Duration = Duration::from_secs(8);
-/// Lines of each log that a failed run shows.
+/// Number of lines of each log that a failed run prints.
 const LOG_LINES: usize = 40;
 
 pub struct Stage {
@@ -38,29 +39,29 @@ pub struct Stage {
     rooms: Vec<String>,
     active: Vec<Active>,
     dice: Dice,
-    /// Until when each host is right to end by itself.
+    /// For each host, the time until which an exit is expected.
     excused: Vec<Option<Instant>>,
-    /// Hosts whose store was damaged: what is wrong with it may be found at any time later.
+    /// True for each host whose store was damaged. The host may detect the damage at any later time.
     damaged: Vec<bool>,
     unexplained: Vec<Ending>,
-    /// Full disks that ended their host.
+    /// Number of full disks that made their host exit.
     full_disks_noticed: usize,
 }
 
 struct Active {
     choice: Choice,
     begun: Begun,
-    /// When it is healed, or goes on to its next step.
+    /// Time at which the fault is healed or moves to its next step.
     heal_at: Instant,
     disk: Disk,
 }
 
-/// The disk of a host under a fault.
+/// State of a host's disk during a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Disk {
     HasSpace,
     Full,
-    /// It is full, and the host has ended since it is.
+    /// The disk is full, and the host has exited since it filled up.
     FullAndNoticed,
 }
 
@@ -80,7 +81,7 @@ impl Stage {
         }
     }
 
-    /// Starts what has ended, and heals what has lasted long enough.
+    /// Restarts exited hosts and heals the faults whose time is over.
     pub async fn look(&mut self) -> Result<()> {
         for ending in self.site.supervise()? {
             let now = Instant::now();
@@ -110,7 +111,7 @@ impl Stage {
         Situation { active, leaders: leaders.iter().flatten().copied().collect(), is_whole }
     }
 
-    /// The host that leads each room, where one says so in time.
+    /// Returns the leader of each room, or `None` where the query fails or times out.
     pub async fn leaders(&self) -> Vec<Option<usize>> {
         join_all(self.rooms.iter().map(|room| self.leader_of(room))).await
     }
@@ -126,12 +127,12 @@ impl Stage {
         addresses.iter().position(|host| *host == address.trim())
     }
 
-    /// No fault runs.
+    /// Returns true if no fault is active.
     pub fn is_calm(&self) -> bool {
         self.active.is_empty()
     }
 
-    /// Every replica is there and has caught up.
+    /// Returns true if every replica exists and has caught up.
     pub async fn is_whole(&self) -> bool {
         let whole = tokio::time::timeout(WHOLE_WITHIN, status::whole(self.site.cluster())).await;
         whole.is_ok_and(|whole| whole.is_ok())
@@ -178,7 +179,7 @@ impl Stage {
         }
     }
 
-    /// A planned stop. In the middle of other faults nobody may be there to take over: then it is killed.
+    /// Stops a host gracefully. Kills it if that fails, because other faults may leave no host to take over.
     async fn stop(&mut self, host: usize) -> Result<()> {
         if !self.site.cluster().is_host_running(host) {
             return Ok(());
@@ -196,7 +197,7 @@ impl Stage {
         let harm = *self.dice.pick(&[Harm::FlipBit, Harm::Truncate, Harm::Remove]);
         match self.site.damage(host, part, harm, &mut self.dice)? {
             Some(damage) => eprintln!("  {damage}"),
-            // A store has a log from its first write.
+            // Fall back to the write-ahead log, which exists from the store's first write.
             None => eprintln!("  {:?}", self.site.damage(host, Part::Log, harm, &mut self.dice)?),
         }
         Ok(())
@@ -252,22 +253,23 @@ impl Stage {
         self.look().await
     }
 
-    /// Every end of a host that no signal caused.
+    /// Returns the number of host exits that no signal caused.
     pub fn endings(&self) -> usize {
         self.site.endings().len()
     }
 
-    /// Full disks that ended their host. The others had space again before the host needed any.
+    /// Returns the number of full disks that made their host exit. The other disks were freed before the host needed
+    /// space.
     pub fn full_disks_noticed(&self) -> usize {
         self.full_disks_noticed
     }
 
-    /// Those that no fault explains.
+    /// Returns the host exits that no fault explains.
     pub fn unexplained(&self) -> &[Ending] {
         &self.unexplained
     }
 
-    /// Adds to an error what the hosts said last.
+    /// Appends the last log lines of all processes to an error.
     pub fn explain<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| anyhow!("{error:#}\n{}", self.last_lines()))
     }

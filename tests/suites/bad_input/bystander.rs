@@ -1,4 +1,4 @@
-//! Somebody else, who works in another room all the while and must not notice a thing.
+//! A well-behaved client that works in another room throughout the test and must not be affected.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session};
@@ -14,7 +14,7 @@ const QUEUE: &str = "rooms/bystander/queues/work";
 pub struct Bystander {
     client: Client,
     stop: oneshot::Sender<()>,
-    /// Ends with the session and the count of items that it sent.
+    /// Task that returns the session and the number of items sent.
     sending: JoinHandle<Result<(Session, u64)>>,
 }
 
@@ -26,7 +26,7 @@ impl Bystander {
         Ok(Bystander { client, stop, sending: tokio::spawn(send_until(session, stopped)) })
     }
 
-    /// Everything that was sent is there, once and in order, and the session has never lost its stream.
+    /// Checks that every sent item is in the queue, once and in order, and that the session never lost its stream.
     pub async fn finish(self) -> Result<()> {
         let _ = self.stop.send(());
         let (session, sent) = self.sending.await??;

@@ -1,4 +1,4 @@
-//! Calls with one mistake each: unary ones, and those that would open a stream.
+//! Invalid calls with one mistake each: unary calls, and calls that open a stream.
 
 pub mod documents;
 mod limits;
@@ -24,14 +24,14 @@ use prost::Message;
 use super::expected::Expected;
 use super::place::Place;
 
-/// Who calls.
+/// Credentials of the caller.
 enum As {
-    /// With every right.
+    /// A token with every permission.
     Admin,
     Nobody,
-    /// With this `authorization`.
+    /// The given `authorization` header.
     Authorization(String),
-    /// Past the gateway, with these claims if any.
+    /// A direct call to a host, bypassing the gateway, with these claims if any.
     ToHost(Option<Vec<u8>>),
 }
 
@@ -126,7 +126,7 @@ fn update(name: &str) -> UpdateRoomRequest {
     UpdateRoomRequest { name: name.into(), ..Default::default() }
 }
 
-/// A send of so many items.
+/// Builds a request that sends `items` items.
 pub fn send(queue: &str, items: usize) -> SendItemsRequest {
     let item = NewItem { body: "bad".into(), ..Default::default() };
     SendItemsRequest { parent: queue.into(), items: vec![item; items], ..Default::default() }
@@ -137,7 +137,7 @@ pub fn ack(queue: &str, deliveries: &[(u64, u32)]) -> AckDeliveriesRequest {
     AckDeliveriesRequest { parent: queue.into(), deliveries, ..Default::default() }
 }
 
-/// A receive of what is there.
+/// Builds a request that receives the available items without waiting.
 pub fn receive(queue: &str) -> ReceiveItemsRequest {
     ReceiveItemsRequest { parent: queue.into(), max_items: MAX_BATCH_ITEMS as u32, ..Default::default() }
 }

@@ -1,4 +1,4 @@
-//! Two who work in the room that the cases play in: what one writes the other has to read, all of it and in order.
+//! A writer and a reader that work in the same room as the test cases. The reader must receive all writes, in order.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session, Subscription, UpdateKind};
@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use super::place::ROOM;
 
 const DOCUMENT: &str = "rooms/here/documents/companions";
-/// Tells the companions' messages from those of the cases.
+/// Message type that distinguishes the writer's messages from those of the test cases.
 const TYPE: &str = "companion";
 
 pub struct Companions {
@@ -26,9 +26,9 @@ pub struct Companions {
     reader: Session,
 }
 
-/// The session that wrote, and what tells the readers how much.
+/// The writer's session, and the channel that sends the final write count to the readers.
 type Writer = (Session, watch::Sender<Option<usize>>);
-/// How many were written, once that is known; each is a message and a letter.
+/// Final number of writes, once known. Each write is one message and one letter in the document.
 type End = watch::Receiver<Option<usize>>;
 
 impl Companions {
@@ -55,7 +55,7 @@ impl Companions {
 
     pub async fn finish(self) -> Result<()> {
         let _ = self.stop.send(());
-        // Whoever reads on still listens for the end.
+        // Keep the sender alive, because the readers still watch it for the final count.
         let (writer, _wrote) = self.writing.await??;
         self.reading_log.await?.context("the log")?;
         let text = self.reading_document.await?.context("the document")?;

@@ -1,4 +1,4 @@
-//! What a mistake must be answered with.
+//! Describes and checks the error that an invalid request must get.
 
 use anyhow::{Result, ensure};
 use conclave_client::ClientError;
@@ -10,7 +10,7 @@ pub struct Expected {
     code: Code,
     reason: ErrorReason,
     metadata: Vec<(&'static str, String)>,
-    /// Metadata whose value the case does not know.
+    /// Metadata keys that must be present, with any value.
     told: Vec<&'static str>,
 }
 
@@ -18,22 +18,22 @@ pub fn refused(code: Code, reason: ErrorReason) -> Expected {
     Expected { code, reason, metadata: Vec::new(), told: Vec::new() }
 }
 
-/// The field is refused by a rule.
+/// Expects the error for a field that fails validation.
 pub fn invalid(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::FieldInvalid).with("field", field)
 }
 
-/// A name breaks its rule.
+/// Expects the error for an invalid name.
 pub fn bad_name(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::NameInvalid).with("field", field)
 }
 
-/// The bytes of this field are no update, or no state vector.
+/// Expects the error for a field that is not a valid Yjs update or state vector.
 pub fn no_update(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::UpdateInvalid).with("field", field).telling("rule")
 }
 
-/// The update builds on what the document does not hold.
+/// Expects the error for an update that depends on updates which the document lacks.
 pub fn need_sync() -> Expected {
     refused(Code::FailedPrecondition, ErrorReason::NeedSync)
 }
@@ -46,7 +46,7 @@ pub fn nobody(participant: &str) -> Expected {
     refused(Code::NotFound, ErrorReason::ParticipantNotFound).with("participant", participant)
 }
 
-/// A cursor beyond the room's history.
+/// Expects the error for a cursor beyond the room's current revision.
 pub fn ahead(after_revision: u64) -> Expected {
     let error = refused(Code::OutOfRange, ErrorReason::CursorAhead);
     error.with("after_revision", after_revision).telling("revision")
@@ -56,18 +56,18 @@ pub fn other_room() -> Expected {
     refused(Code::InvalidArgument, ErrorReason::OtherRoom)
 }
 
-/// The token does not hold this.
+/// Expects the error for a token that lacks `scope`.
 pub fn needs(scope: &str) -> Expected {
     refused(Code::PermissionDenied, ErrorReason::ScopeMissing).with("needs", scope)
 }
 
-/// The field is over its limit.
+/// Expects the error for a field that exceeds its size limit.
 pub fn too_large(field: &str, limit: usize, actual: usize) -> Expected {
     let error = refused(Code::InvalidArgument, ErrorReason::TooLarge).with("field", field);
     error.with("limit", limit).with("actual", actual)
 }
 
-/// The whole request or frame is over its limit.
+/// Expects the error for a whole request or frame that exceeds its size limit.
 pub fn all_too_large(what: &str, limit: usize, actual: usize) -> Expected {
     Expected { code: Code::ResourceExhausted, ..too_large(what, limit, actual) }
 }

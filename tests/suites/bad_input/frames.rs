@@ -1,4 +1,4 @@
-//! Sessions with one mistake each: one frame is answered with a status and the session goes on, or the stream ends.
+//! Sessions with one mistake each. Either the frame gets an error status and the session continues, or the stream ends.
 
 mod live;
 mod queues;
@@ -30,9 +30,9 @@ pub struct Case {
 }
 
 enum Outcome {
-    /// The stream ends with this.
+    /// The stream ends with this error.
     Ends(Expected),
-    /// The frame with sequence 1 is answered with this, and the next one is served.
+    /// The frame with sequence 1 gets this error, and the next frame succeeds.
     Answers(Expected),
 }
 
@@ -68,7 +68,7 @@ impl Case {
     }
 }
 
-/// A frame with sequence 2 is served.
+/// Checks that the session still works: a frame with sequence 2 succeeds.
 async fn goes_on(session: &mut RawSession) -> Result<()> {
     session.ask(2, Body::GetRoom(GetRoomRequest { name: ROOM.into(), ..Default::default() }));
     let reply: Result<_, ClientError> = session.reply(2).await?;
@@ -158,11 +158,11 @@ fn malformed(place: &Place) -> Vec<Case> {
         ends("a frame of random bytes", vec![0xff; 40]),
         ends("a frame whose length is past its end", vec![0x08, 0x01, 0xaa, 0x01, 0x7f]),
         ends("a frame with two bodies", [ping.clone(), ping].concat()),
-        // Field 21, send_items, with an item that is none.
+        // Field 21, send_items, with a malformed item.
         ends("a frame with a malformed request", vec![0x08, 0x01, 0xaa, 0x01, 0x04, 0x12, 0x02, 0xff, 0xff]),
-        // Field 59: durable, of a later version.
+        // Field 59: a durable request from a future protocol version.
         ends("a frame with an unknown durable body", vec![0x08, 0x01, 0xda, 0x03, 0x03, 1, 2, 3]),
-        // Field 90: a read, of a later version.
+        // Field 90: a read request from a future protocol version.
         ends("a frame with an unknown body", vec![0x08, 0x01, 0xd2, 0x05, 0x00]),
         ends("a frame with a sequence and no body", vec![0x08, 0x01]),
     ]
@@ -231,7 +231,7 @@ fn requests(place: &Place) -> Vec<Case> {
 }
 
 fn scopes(place: &Place) -> Vec<Case> {
-    // Reading the room is allowed, to see that the session goes on.
+    // Allow reading the room, to check that the session continues.
     let rights = Rights { rooms: RoomRights { read: true, ..Default::default() }, ..Default::default() };
     let token = place.token("guest", OpenRooms::All, rights).expect("a token is made");
     let guest = place.raw.with_token(&token).expect("a header");
@@ -258,13 +258,13 @@ fn scopes(place: &Place) -> Vec<Case> {
     ]
 }
 
-/// A session in the room that ends because of these frames.
+/// Builds a case in which these frames, sent after `Hello`, end the session's stream.
 fn ends(place: &Place, name: &'static str, mut frames: Vec<Bytes>, expected: Expected) -> Case {
     frames.insert(0, hello(ROOM));
     Case { name, client: place.admin.clone(), frames, outcome: Outcome::Ends(expected) }
 }
 
-/// A session in the room that answers this frame with a status.
+/// Builds a case in which this frame, sent after `Hello`, gets an error status.
 fn answers(place: &Place, name: &'static str, frame: Bytes, expected: Expected) -> Case {
     Case { name, client: place.admin.clone(), frames: vec![hello(ROOM), frame], outcome: Outcome::Answers(expected) }
 }

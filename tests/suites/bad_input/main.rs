@@ -1,10 +1,11 @@
-//! Bad input: each mistake gets its status with a reason, and nobody else notices.
+//! Tests of bad input: each mistake gets an error status with a reason, and other clients are not affected.
 //!
-//! One cluster of real processes takes all cases, one after the other, over one connection, while a bystander works in a
-//! room of its own, and two companions in the room of the cases. At the end every process lives, no log tells of trouble,
-//! and neither they nor the bystander have lost anything.
+//! One cluster of real processes runs all cases in sequence over one connection. Meanwhile a bystander client works in
+//! another room, and two companion clients work in the same room as the cases. At the end, every process must be alive,
+//! no log may contain an unexpected warning, and these clients must have lost nothing.
 //!
-//! [`calls`] is a table of calls, [`frames`] one of session frames; what needs a story stands in [`stories`].
+//! [`calls`] is a table of invalid calls and [`frames`] a table of invalid session frames. Cases with several steps are
+//! in the module [`stories`].
 
 mod bystander;
 mod calls;
@@ -24,12 +25,13 @@ use bystander::Bystander;
 use companion::Companions;
 use place::{AUDIENCE, Place};
 
-/// Longest that one case may take. The longest sends 8,000 updates, each refused after a look at the document.
+/// Timeout of one case. The slowest case sends 8,000 updates, each refused after a check against the document.
 const CASE_WITHIN: Duration = Duration::from_secs(60);
 const ALL_WITHIN: Duration = Duration::from_secs(300);
 
-/// What logs may say. While a cluster is born, its groups ask replicas for votes before they are there, and of two hosts
-/// that begin together one gives way; a machine that is busy with other tests may delay a heartbeat by its 200 ms.
+/// Warnings that the logs may contain. During bootstrap, Raft groups request votes from replicas that do not exist yet,
+/// and one of two simultaneous candidates steps down. A machine busy with other tests may delay a heartbeat past its
+/// 200 ms timeout.
 const EXPECTED_ALARMS: [&str; 4] = [
     "is not here",
     "no longer Leader: msg sent by vote: <T1-",

@@ -1,4 +1,4 @@
-//! Where the cases play: rooms, a queue, and tokens of every kind.
+//! Fixture of the bad-input cases: rooms, a queue, documents, and tokens of every kind.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 use super::calls::documents::push;
 use super::updates;
 
-/// Every case plays here unless it says otherwise.
+/// Default room of all cases.
 pub const ROOM: &str = "rooms/here";
 /// A queue that exists and holds one item that is never received.
 pub const QUEUE: &str = "rooms/here/queues/jobs";
 pub const OTHER_ROOM: &str = "rooms/elsewhere";
-/// A document that exists and holds one letter; beside it there is `other`.
+/// A document that exists and holds one letter. The room has a second document, `other`.
 pub const DOCUMENT: &str = "rooms/here/documents/drafts/paper.md";
 const OTHER_DOCUMENT: &str = "rooms/here/documents/other";
 
@@ -30,13 +30,13 @@ pub const AUDIENCE: &str = "studio";
 const HOUR: Duration = Duration::from_secs(3_600);
 
 pub struct Place {
-    /// Connected to the gateway, without a token.
+    /// Client connected to the gateway, without a token.
     pub raw: RawClient,
-    /// Connected past the gateway, to a host.
+    /// Client connected directly to a host, bypassing the gateway.
     pub host: RawClient,
-    /// With every right.
+    /// Raw client with an admin token.
     pub admin: RawClient,
-    /// The proper client, with every right.
+    /// Regular client with an admin token.
     pub client: Client,
     pub key: TokenKey,
     pub gateway_address: String,
@@ -44,14 +44,14 @@ pub struct Place {
     pub processes: Processes,
 }
 
-/// The cluster's processes, to see what they take.
+/// Process ids of the cluster, for measuring memory use.
 pub struct Processes {
     gateway: u32,
     hosts: Vec<u32>,
 }
 
 impl Processes {
-    /// Memory that the gateway, and all hosts together, have resident.
+    /// Returns the resident memory of the gateway, and that of all hosts together.
     pub fn resident_bytes(&self) -> Result<[u64; 2]> {
         let hosts = self.hosts.iter().map(|host| resident_bytes(*host)).sum::<Result<u64>>()?;
         Ok([resident_bytes(self.gateway)?, hosts])
@@ -90,48 +90,48 @@ impl Place {
         Ok(Place { raw, host, admin, client, key, gateway_address, host_address, processes })
     }
 
-    /// The gateway's connection with a genuine token.
+    /// Returns a client on the shared gateway connection, with a valid token for these permissions.
     pub fn with(&self, participant: &str, rights: Rights) -> Result<RawClient> {
         self.raw.with_token(&self.token(participant, OpenRooms::All, rights)?)
     }
 
-    /// A client on a connection of its own.
+    /// Returns an admin client on a separate connection.
     pub async fn apart(&self, participant: &str) -> Result<RawClient> {
         let token = self.token(participant, OpenRooms::All, Rights::admin())?;
         RawClient::connect(&self.gateway_address).await?.with_token(&token)
     }
 
-    /// A genuine token.
+    /// Returns a validly signed token.
     pub fn token(&self, participant: &str, rooms: OpenRooms, rights: Rights) -> Result<String> {
         token(&self.key, participant, rooms, rights)
     }
 
-    /// A genuine token that ended an hour ago.
+    /// Returns a validly signed token that expired an hour ago.
     pub fn expired_token(&self) -> Result<String> {
         let spec = spec("admin", OpenRooms::All, Rights::admin())?;
         let long_ago = Timestamp(now()?.0 - 2 * HOUR.as_millis() as u64);
         Ok(conclave_auth::mint(&self.key, &spec, long_ago))
     }
 
-    /// Signed by an invented key that pretends to be the cluster's.
+    /// Returns a token with the cluster's key id, but signed with a different secret.
     pub fn forged_token(&self) -> Result<String> {
         let key = TokenKey { secret: [7; 32].into(), ..self.key.clone() };
         token(&key, "admin", OpenRooms::All, Rights::admin())
     }
 
-    /// Signed by a key that the cluster has never had.
+    /// Returns a token with a key id that the cluster does not know.
     pub fn token_of_unknown_key(&self) -> Result<String> {
         let key = TokenKey { kid: "nobodys".into(), ..self.key.clone() };
         token(&key, "admin", OpenRooms::All, Rights::admin())
     }
 
-    /// Signed by the key of one project, for another.
+    /// Returns a token for another project, signed with this project's key.
     pub fn token_of_other_project(&self) -> Result<String> {
         let key = TokenKey { project: "other".parse()?, ..self.key.clone() };
         token(&key, "admin", OpenRooms::All, Rights::admin())
     }
 
-    /// Genuinely signed, whatever it says; `claims` replace those of a proper token.
+    /// Returns a validly signed token in which `claims` override the normal claims.
     pub fn token_saying(&self, claims: Value) -> Result<String> {
         let mut all = json!({
             "name": "admin",
@@ -148,7 +148,7 @@ impl Place {
         Ok(jsonwebtoken::encode(&header, &all, &EncodingKey::from_secret(&self.key.secret))?)
     }
 
-    /// Cut apart and put together with the header of an unsigned token.
+    /// Returns the claims of a valid token with an `alg: none` header and no signature.
     pub fn unsigned_token(&self) -> Result<String> {
         let genuine = self.token("admin", OpenRooms::All, Rights::admin())?;
         let claims = genuine.split('.').nth(1).context("a token has three parts")?;

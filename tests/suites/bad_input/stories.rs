@@ -1,4 +1,4 @@
-//! Mistakes that take more than one step.
+//! Bad-input cases that take more than one step.
 
 mod never_reads;
 mod poison;
@@ -121,7 +121,7 @@ async fn two_attachments(place: &Place) -> Result<()> {
 
     let (mut newer, resumed) = place.admin.attach(hello(ROOM, &welcome.resume_token)).await?;
     ensure!(resumed.resumed, "the session was not taken up");
-    // Still on the older stream: too late.
+    // This frame uses the older stream, which is already superseded.
     older.ask(2, Body::SendItems(send(queue, 1)));
     let superseded = refused(Code::Aborted, Reason::Superseded);
     superseded.check(&older.refusal().await?)?;
@@ -130,14 +130,14 @@ async fn two_attachments(place: &Place) -> Result<()> {
         Reply::SendItems(sent) => ensure!(sent.first_item == 2, "the older stream's frame had its effect: {sent:?}"),
         other => anyhow::bail!("{other:?}"),
     }
-    // The newer attachment is in use, so the older token is worth nothing now.
+    // The newer attachment is in use, so the older resume token is no longer valid.
     let error = place.admin.attach(hello(ROOM, &welcome.resume_token)).await.err().context("attached")?;
     superseded.check(&error.into())?;
     newer.ask(3, Body::SendItems(send(queue, 1)));
     served(&mut newer, 3).await
 }
 
-/// A client whose Welcome was lost comes back with the token it had; the stream that nobody listens to ends.
+/// A client that missed its `Welcome` reconnects with its previous resume token. The abandoned stream ends.
 async fn attached_again_with_the_same_token(place: &Place) -> Result<()> {
     let queue = "rooms/here/queues/unwelcome";
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -183,7 +183,7 @@ async fn more_frames_than_the_window(place: &Place) -> Result<()> {
         served(&mut session, sequence).await?;
     }
     exceeds(&mut session, last + 1).await?;
-    // Acknowledged, the window is open again.
+    // After the replies are acknowledged, the window is open again.
     acknowledging(&mut session, last + 2, last + 1, Body::SendItems(send(queue, 1)));
     served(&mut session, last + 2).await
 }
@@ -192,7 +192,7 @@ async fn more_bytes_than_the_window(place: &Place) -> Result<()> {
     let item = NewItem { body: vec![0; MAX_ITEM_BYTES].into(), ..Default::default() };
     let send = SendItemsRequest { parent: "rooms/here/queues/heavy".into(), items: vec![item], ..Default::default() };
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
-    // One fewer than what bodies alone would fill: names and envelopes take room as well.
+    // One frame fewer than the bodies alone would allow, because names and framing also count.
     let fit = (MAX_UNACKNOWLEDGED_BYTES / MAX_ITEM_BYTES - 1) as u64;
     for sequence in 1..=fit + 1 {
         session.ask(sequence, Body::SendItems(send.clone()));
@@ -214,11 +214,11 @@ async fn room_deleted_under_its_session(place: &Place) -> Result<()> {
     gone.check(&session.refusal().await?)?;
     let error = place.admin.attach(hello(room, &[])).await.err().context("attached")?;
     gone.check(&error.into())?;
-    // The name is free at once, and the new room is another one.
+    // The name can be reused at once, for a new room.
     make_room(&place.client, room).await
 }
 
-/// The room of that name is another one now, and the session was not in it.
+/// A resume token is invalid after its room was deleted and recreated under the same name.
 async fn resume_token_of_a_former_room(place: &Place) -> Result<()> {
     let room = "rooms/rebuilt";
     make_room(&place.client, room).await?;
@@ -231,7 +231,7 @@ async fn resume_token_of_a_former_room(place: &Place) -> Result<()> {
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())
 }
 
-/// The largest numbers are numbers: no sum of theirs runs over, on the host or in the state machine.
+/// Maximum sequence numbers work: no arithmetic on them overflows, in the host or in the state machine.
 async fn numbers_at_their_ends(place: &Place) -> Result<()> {
     let queue = "rooms/here/queues/ends";
     let sent_sequence = u64::MAX;
@@ -254,7 +254,7 @@ async fn numbers_at_their_ends(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// A client that claims to hold replies it cannot have is not believed, and harms only itself.
+/// A client that acknowledges replies which were never sent gets an error, and affects only its own session.
 async fn acknowledging_what_was_never_sent(place: &Place) -> Result<()> {
     let queue = "rooms/here/queues/never";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -275,7 +275,7 @@ async fn deadlines_at_their_ends(place: &Place) -> Result<()> {
         let call = place.admin.with_text("grpc-timeout", timeout)?.call("RoomService/GetRoom", get()).await;
         ensure!(call.is_ok(), "with a timeout of {timeout:?}: {call:?}");
     }
-    // No time at all is rarely enough; which of the processes on the way notices first is open.
+    // A zero timeout almost always expires. The status code depends on which process notices first.
     let late = place.admin.with_text("grpc-timeout", "0n")?.call("RoomService/GetRoom", get()).await;
     let code = late.map_or_else(|status| status.code(), |_| Code::Ok);
     let allowed = [Code::Ok, Code::DeadlineExceeded, Code::Cancelled, Code::Unavailable];
@@ -314,7 +314,7 @@ async fn update_after_another(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// Only a token that does not name this cluster is refused.
+/// A token with several audiences is accepted if one of them is this cluster.
 async fn token_for_two_clusters(place: &Place) -> Result<()> {
     let client = place.raw.with_token(&place.token_saying(json!({"aud": ["office", AUDIENCE]}))?)?;
     let request = GetRoomRequest { name: ROOM.into(), ..Default::default() };
@@ -322,7 +322,7 @@ async fn token_for_two_clusters(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// Neither listener minds; it hangs up.
+/// The gateway and the host both just close a connection that sends invalid HTTP.
 async fn bytes_that_are_no_http(place: &Place) -> Result<()> {
     for address in [&place.gateway_address, &place.host_address] {
         let noise: Vec<u8> = (0..4_096_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
@@ -332,7 +332,8 @@ async fn bytes_that_are_no_http(place: &Place) -> Result<()> {
             let mut stream = TcpStream::connect(address).await?;
             stream.write_all(bytes).await?;
             stream.shutdown().await?;
-            // Whatever it answers, it comes to an end. It may also reset the connection, having unread bytes.
+            // The connection must end, whatever the server responds. The server may also reset it, because bytes are
+            // unread.
             let mut answer = Vec::new();
             let _ = stream.read_to_end(&mut answer).await;
         }
@@ -358,7 +359,7 @@ async fn exceeds(session: &mut RawSession, sequence: u64) -> Result<()> {
     refused(Code::ResourceExhausted, Reason::WindowExceeded).check(&error)
 }
 
-/// Acknowledges in a frame of its own and asks on.
+/// Sends a separate acknowledgement frame, then a request.
 fn acknowledging(session: &mut RawSession, sequence: u64, acknowledged: u64, body: Body) {
     session.send(&ClientFrame { acknowledged, ..Default::default() });
     session.ask(sequence, body);

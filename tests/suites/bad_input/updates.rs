@@ -1,12 +1,12 @@
-//! Updates and state vectors by their bytes, as no editor writes them.
+//! Hand-encoded Yjs updates and state vectors that no editor would produce.
 //!
-//! The worst of them were measured: nested deep they overflow the stack of yrs, which ends the process; a count of seven
-//! bytes makes it reserve half a gigabyte; a run of seven bytes stands for 2^31 elements.
+//! The worst of them were measured against yrs. Deep nesting overflows its stack, which ends the process. A seven-byte
+//! count makes it reserve half a gigabyte. A seven-byte run encodes 2^31 elements.
 
 use bytes::Bytes;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
 
-/// Kinds of content, and what may stand beside one in its first byte.
+/// Content types and flag bits in the first byte of a block.
 const GARBAGE: u8 = 0;
 const DELETED: u8 = 1;
 const BINARY: u8 = 3;
@@ -19,7 +19,7 @@ const SKIPPED: u8 = 10;
 const HAS_KEY: u8 = 0x20;
 const HAS_LEFT: u8 = 0x80;
 
-/// 2^31.
+/// 2^31 as a varint.
 const HUGE: [u8; 5] = [0x80, 0x80, 0x80, 0x80, 0x08];
 
 fn number(mut number: u64) -> Vec<u8> {
@@ -36,47 +36,47 @@ fn text(text: &str) -> Vec<u8> {
     [number(text.len() as u64), text.as_bytes().to_vec()].concat()
 }
 
-/// A client's blocks from a clock on, and what is deleted.
+/// Encodes an update: one client's blocks starting at `clock`, followed by a delete set.
 fn update(client: u64, clock: u64, blocks: &[Vec<u8>], deleted: &[u8]) -> Bytes {
     let section = [number(1), number(blocks.len() as u64), number(client), number(clock)].concat();
     [section, blocks.concat(), deleted.to_vec()].concat().into()
 }
 
-/// One block at clock 0 of client 1 in the root type `t`.
+/// Encodes an update with one block, at clock 0 of client 1, in the root type `t`.
 fn block(kind: u8, content: &[u8]) -> Bytes {
     update(1, 0, &[[&[kind, 1, 1, b't'], content].concat()], &[0])
 }
 
-/// A letter behind one that nobody has written: what it builds on is missing.
+/// Encodes a letter whose left neighbour was never written, so the update has a missing dependency.
 pub fn orphan(client: u64, clock: u64) -> Bytes {
     let block = [vec![STRING | HAS_LEFT], number(client), number(clock - 1), vec![1, b'a']].concat();
     update(client, clock, &[block], &[0])
 }
 
-/// A letter by a client that writes for the first time.
+/// Encodes a client's first update, which inserts one letter.
 pub fn letter(client: u64) -> Bytes {
     update(client, 0, &[vec![STRING, 1, 1, b't', 1, b'a']], &[0])
 }
 
-/// So many bytes in one element.
+/// Encodes one binary element of `bytes` bytes.
 pub fn binary(client: u64, bytes: usize) -> Bytes {
     let content = [number(bytes as u64), vec![0; bytes]].concat();
     update(client, 0, &[[vec![BINARY, 1, 1, b'b'], content].concat()], &[0])
 }
 
-/// Inside something that is a letter.
+/// Encodes an element whose parent is a letter instead of a container.
 pub fn inside_a_letter(client: u64, letter_of: u64) -> Bytes {
     let block = [vec![VALUES, 0], number(letter_of), vec![0, 1, 126]].concat();
     update(client, 0, &[block], &[0])
 }
 
-/// A run of as many elements as there may be, collected long ago: seven bytes that stand for 2^31 - 1.
+/// Encodes the longest possible garbage-collected run: seven bytes that represent 2^31 - 1 elements.
 pub fn longest_run() -> Bytes {
     let most = number(0x7fff_ffff);
     update(1, 0, &[[vec![GARBAGE], most].concat()], &[0])
 }
 
-/// A little of everything that a document may hold, and a deletion.
+/// Encodes an update with many kinds of content, and a deletion.
 pub fn everything(client: u64) -> Bytes {
     let inside = |clock: u64| [vec![0], number(client), number(clock)].concat();
     let behind = |clock: u64| [number(client), number(clock)].concat();
@@ -98,7 +98,7 @@ pub fn everything(client: u64) -> Bytes {
     update(client, 0, &blocks, &deleted)
 }
 
-/// What is refused by its bytes alone, whatever the document holds.
+/// Returns updates that validation refuses from their bytes alone, regardless of the document.
 pub fn refused() -> Vec<(&'static str, Bytes)> {
     let nested = |open: &[u8]| block(VALUES, &[vec![1], open.repeat(100_000), vec![126]].concat());
     let json = "[".repeat(100_000) + &"]".repeat(100_000);
@@ -136,7 +136,7 @@ pub fn refused() -> Vec<(&'static str, Bytes)> {
     ]
 }
 
-/// State vectors that claim more than they hold, or are none.
+/// Returns state vectors that are malformed or declare more clients than they contain.
 pub fn refused_vectors() -> Vec<(&'static str, Bytes)> {
     let claiming = |clients: u64| Bytes::from([number(clients), vec![1, 1]].concat());
     vec![

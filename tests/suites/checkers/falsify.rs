@@ -1,12 +1,12 @@
-//! Falsifications of a good history, each with what it stands for: what a faulty cluster would have made of the run.
+//! Mutations of a valid history, each simulating a bug in the cluster.
 //!
-//! None means that the run holds nothing that could be falsified so.
+//! A mutation returns `None` if the history contains nothing that it can change.
 
 use conclave_workload::history::{
     AckResult, Answer, Call, DeadLetter, Death, Delivery, Failure, History, ItemOptions, Operation, Outcome,
 };
 
-/// Changes a history; none if it has nothing to change.
+/// Mutates a history. Returns `None` if there is nothing to change.
 pub type Falsify = fn(&mut History) -> Option<()>;
 
 pub const ALL: [(&str, Falsify); 18] = [
@@ -92,7 +92,7 @@ fn diverge(history: &mut History) -> Option<()> {
     Some(())
 }
 
-/// The delivery of an item that was acknowledged comes once more at the end, with the next attempt.
+/// Appends a redelivery of an acked item, with the next attempt number.
 fn redeliver(history: &mut History) -> Option<()> {
     let (room, _, delivery) = acknowledged(history)?;
     let receive = history.operations.iter().find(|operation| operation.room == room && holds(operation, delivery))?;
@@ -145,12 +145,12 @@ fn try_too_often(history: &mut History) -> Option<()> {
         Outcome::Ok { answer: Answer::Received { deliveries }, .. } => deliveries.last_mut(),
         _ => None,
     })?;
-    // One delivery of nine counts at least.
+    // At least one in nine deliveries counts as an attempt, so this exceeds the limit.
     received.delivery.attempt = most * 9 + 1;
     Some(())
 }
 
-/// As if all items had been sent to one group.
+/// Rewrites the history as if all items had been sent to one group.
 fn group_all(history: &mut History) -> Option<()> {
     with_options(history, |options| (options.group, options.delay_ms) = (Some(1), 0))
 }
@@ -184,7 +184,7 @@ fn last(history: &mut History, wanted: impl Fn(&Operation) -> bool) -> Option<&m
     history.operations.iter_mut().rev().find(|operation| wanted(operation))
 }
 
-/// The first delivery that was acknowledged and had been received: its room, queue and id.
+/// Returns the room, queue and id of the first delivery that was received and acked.
 fn acknowledged(history: &History) -> Option<(usize, u16, Delivery)> {
     history.operations.iter().find_map(|operation| {
         let (Call::Ack { queue, deliveries }, Some(Answer::Acked { results })) = (&operation.call, operation.answer())

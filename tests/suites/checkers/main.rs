@@ -1,6 +1,6 @@
-//! The judge is judged: a run in which nothing failed is accepted, and every falsification of its history is caught.
+//! Tests the history checker: it must accept a run without faults, and reject every mutation of that run's history.
 //!
-//! And `docs/guarantees.md` promises nothing that no test holds.
+//! Also checks that every guarantee in `docs/guarantees.md` names an existing test.
 
 mod falsify;
 
@@ -16,10 +16,10 @@ use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 
 const ROOMS: usize = 2;
-/// What a few seconds of the load bring, of each kind.
+/// Required number of operations of each kind. The load reaches it in a few seconds.
 const OPERATIONS: u64 = 40;
 
-/// A history of a healthy cluster.
+/// Runs the load on a cluster without faults and returns the history.
 async fn healthy_run(clients: Vec<Client>) -> Result<History> {
     let load = Load { pace: Duration::from_millis(25), ..Load::new(ROOMS, 7) };
     let workload = Workload::start(clients, load).await?;
@@ -73,7 +73,7 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
     Ok(())
 }
 
-/// Every line of the promises names its tests as `file`: `test`.
+/// Every row of `docs/guarantees.md` names its tests as `file`: `test`.
 #[test]
 fn every_promise_names_tests_that_exist() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
@@ -101,7 +101,7 @@ fn every_promise_names_tests_that_exist() -> Result<()> {
     Ok(())
 }
 
-/// Names of tests are claims of several words.
+/// Returns true for a snake_case name of several words.
 fn is_test_name(name: &str) -> bool {
     let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     name.contains('_') && name.chars().all(is_word)

@@ -1,4 +1,4 @@
-//! A log that does not read as it was written.
+//! Crash tests with a torn or corrupt write-ahead log.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use conclave_workload::patience::eventually;
 
 use super::{ROOM, VICTIM, plain};
 
-/// A power cut in the middle of a write leaves the beginning of a record; everything before it counts.
+/// A power cut during a write leaves a partial record. All records before it stay valid.
 #[test]
 fn a_torn_end_of_the_log_is_what_a_crash_leaves() {
     with_faults("damage::a_torn_end_of_the_log_is_what_a_crash_leaves", plain(), &[], async |site| {
@@ -29,7 +29,7 @@ fn a_torn_end_of_the_log_is_what_a_crash_leaves() {
     });
 }
 
-/// It never serves what is left; an empty store takes its place and is filled by its peers.
+/// The host never serves from the corrupt store. It starts an empty store, which its peers fill.
 #[test]
 fn a_host_whose_log_is_corrupt_is_rebuilt() {
     with_faults("damage::a_host_whose_log_is_corrupt_is_rebuilt", plain(), &[], async |site| {
@@ -45,7 +45,7 @@ fn a_host_whose_log_is_corrupt_is_rebuilt() {
     });
 }
 
-/// Between the verdict and the new store lies a crash: the verdict stands.
+/// The host crashes after marking its store as damaged and before creating the new one. The mark must survive.
 #[test]
 fn a_condemned_store_stays_condemned() {
     with_faults("damage::a_condemned_store_stays_condemned", plain(), &[], async |site| {
@@ -65,14 +65,14 @@ fn a_condemned_store_stays_condemned() {
     });
 }
 
-/// The file of the write-ahead log that was written last.
+/// Returns the most recently written file of the write-ahead log.
 fn newest_log(site: &Site) -> Result<PathBuf> {
     let logs = damage::files(site.data(VICTIM), Part::Log)?.into_iter().map(|(path, _)| path);
     let written = |path: &PathBuf| std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     logs.max_by_key(written).context("the store has no log")
 }
 
-/// Flips a bit in the middle of what the log holds, which begins behind a block for the header.
+/// Flips a bit in the middle of the log's records, which start after a header block.
 fn corrupt(site: &Site) -> Result<()> {
     const HEADER_BLOCK: usize = 4096;
     let log = newest_log(site)?;
@@ -83,7 +83,7 @@ fn corrupt(site: &Site) -> Result<()> {
     Ok(std::fs::write(&log, bytes)?)
 }
 
-/// Waits until the host lives on another store, starting it again as often as it ends.
+/// Waits until the host uses a new store, restarting the host whenever it exits.
 async fn replaced(site: &mut Site) -> Result<()> {
     let site = tokio::sync::Mutex::new(site);
     let look = || async {

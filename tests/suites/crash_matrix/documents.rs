@@ -1,4 +1,4 @@
-//! The swap of a compacted document.
+//! Crash tests around the swap that ends a document compaction.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use tokio::time::timeout;
 
 use super::{ROOM, VICTIM, on_images};
 
-/// Pastes: enough for a compaction, which is due from 64 KiB of updates on.
+/// Number of pastes: enough to trigger a document compaction, which starts at 64 KiB of updates.
 const PASTES: usize = 12;
 const PASTE_BYTES: usize = 8 << 10;
-/// The host that leads may stand at its crash point.
+/// Timeout of one push, needed because the leader may be paused at its crash point.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
-/// Before the swap nothing has happened, and after it the document means the same.
+/// A crash before the swap leaves the document unchanged, and a crash after it leaves the same content.
 #[test]
 fn a_document_is_whole_on_either_side_of_its_compaction() {
     let name = "documents::a_document_is_whole_on_either_side_of_its_compaction";
@@ -56,7 +56,7 @@ async fn paste(client: &Client, document: &str) -> Result<String> {
         pasted.push_str(&"x".repeat(PASTE_BYTES));
         let update = replica.insert(ROOT, 0, &pasted)?;
         let push = PushUpdateRequest { name: document.to_owned(), update, ..Default::default() };
-        // What is pushed twice changes nothing the second time.
+        // Retrying is safe, because pushing an update twice has no further effect.
         let pushed = || async { Ok(timeout(ATTEMPT, client.push_update(push.clone())).await??) };
         eventually("a paste", pushed).await?;
     }

@@ -1,4 +1,4 @@
-//! What a leader had promised when it was lost.
+//! Crash tests in which the leader is lost with requests in progress.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::{ROOM, VICTIM, plain, stopped_leading};
 
-/// It is committed and applied, and its sender does not know.
+/// The leader dies after a send is committed and applied, but before the sender gets the reply.
 #[test]
 fn who_sends_again_finds_the_kept_outcome() {
     with_faults("leaders::who_sends_again_finds_the_kept_outcome", plain(), &[], async |site| {
@@ -58,10 +58,10 @@ fn a_delivery_that_died_with_its_leader_comes_again() {
     });
 }
 
-/// Its gateway still reaches it, so nobody else would tell the session.
+/// The gateway still reaches the deposed leader, so only that leader can end the session's stream.
 #[test]
 fn a_deposed_leader_ends_its_streams_itself() {
-    /// An election, and the session's way to the new leader.
+    /// Time for an election and for the session to resume on the new leader.
     const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
     let layout = Layout { wires: Wires::Namespaces, ..plain() };
     with_faults("leaders::a_deposed_leader_ends_its_streams_itself", layout, &[], async |site| {

@@ -1,4 +1,4 @@
-//! Log, votes and applied state.
+//! Crash tests for the Raft log, votes and applied state.
 
 use anyhow::Result;
 use conclave_tests::faults::with_faults;
@@ -7,7 +7,7 @@ use conclave_tests::site::Site;
 
 use super::{ALL, ROOM, SHORT_LOG, VICTIM, on_images, stopped_following, stopped_leading};
 
-/// Nobody was told of it: its sender sends it again, and has it there once.
+/// The entry was never acknowledged. The sender retries, and the item is stored once.
 #[test]
 fn an_entry_that_was_not_synced_may_vanish() {
     with_faults("log::an_entry_that_was_not_synced_may_vanish", on_images(), &[], async |site| {
@@ -21,7 +21,7 @@ fn an_entry_that_was_not_synced_may_vanish() {
     });
 }
 
-/// With the third host gone, the leader commits nothing without what this one holds.
+/// With the third host down, the leader can commit only with the restarted host's log.
 #[test]
 fn an_entry_that_was_synced_counts_after_the_restart() {
     with_faults("log::an_entry_that_was_synced_counts_after_the_restart", on_images(), &[], async |site| {
@@ -38,7 +38,7 @@ fn an_entry_that_was_synced_counts_after_the_restart() {
     });
 }
 
-/// The host that asked for it never heard of it, so it may be given to another.
+/// The candidate never received the vote, so the host may vote for another candidate.
 #[test]
 fn a_vote_that_was_not_synced_was_never_given() {
     with_faults("log::a_vote_that_was_not_synced_was_never_given", on_images(), &[], async |site| {
@@ -49,7 +49,7 @@ fn a_vote_that_was_not_synced_was_never_given() {
         receipts.send(10).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
         site.kill_host(leader)?;
-        // Without the leader nobody is elected unless the victim votes.
+        // With the leader down, no election succeeds without the victim's vote.
         site.stopped(VICTIM).await?;
         site.cut_power(&[VICTIM])?;
         site.start_disarmed(VICTIM)?;
@@ -70,7 +70,7 @@ fn what_was_applied_and_not_synced_is_applied_again() {
     });
 }
 
-/// What the purged entries did is in the store before the purge is, whatever of both reached the disk.
+/// The effects of purged entries reach the store before the purge does, whichever writes survive the crash.
 #[test]
 fn a_purge_never_outlives_the_state_it_follows() {
     with_faults("log::a_purge_never_outlives_the_state_it_follows", on_images(), &SHORT_LOG, async |site| {

@@ -1,4 +1,4 @@
-//! Snapshots: a follower missed more than the log holds, and is stopped while it gets the whole state.
+//! Crash tests in which a follower has missed purged log entries and crashes while it receives a snapshot.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -10,19 +10,19 @@ use conclave_tests::status::{have_purged_past, log_end};
 
 use super::{OTHERS, ROOM, SHORT_LOG, VICTIM, on_images};
 
-/// Items that the victim misses, at least: more than two compactions leave in the log.
+/// Minimum number of items that the victim misses: more than the log holds across two log compactions.
 const MISSED: usize = 220;
-/// Of this many bytes: all of them are more than is installed as one batch, so that table files are staged.
+/// Size of each item. Together the items are too large to install as one batch, so SST files are staged.
 const BODY_BYTES: usize = 16 << 10;
-/// Parts of 256 KiB after which there are such files.
+/// Number of 256 KiB snapshot parts after which staged files exist.
 const SOME_PARTS: usize = 8;
 
-/// Receipts of items, while the victim is stopped at a point of its snapshot.
+/// Sends items until the victim needs a snapshot, then waits until it pauses at `point`. Returns the receipts.
 async fn stopped_at(site: &mut Site, point: &str) -> Result<Receipts> {
     let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
     let end = log_end(site.cluster()).await?;
     site.kill_host(VICTIM)?;
-    // An append that is on its way to the victim keeps the log behind it until it has failed.
+    // An append in flight to the victim delays the log purge until that append has failed.
     while receipts.acknowledged() < MISSED || !have_purged_past(site.cluster(), &OTHERS, end).await? {
         let mut body = format!("item {}", receipts.acknowledged()).into_bytes();
         body.resize(BODY_BYTES, b'.');
@@ -34,7 +34,7 @@ async fn stopped_at(site: &mut Site, point: &str) -> Result<Receipts> {
     Ok(receipts)
 }
 
-/// The victim comes back, catches up, leads, and serves what was acknowledged.
+/// Restarts the victim, makes it the leader, and checks that it serves all acknowledged items.
 async fn comes_back(site: &mut Site, mut receipts: Receipts) -> Result<()> {
     receipts.send(10).await?;
     site.start_disarmed(VICTIM)?;
@@ -55,7 +55,7 @@ fn a_snapshot_that_was_not_received_whole_leaves_nothing() {
     let name = "snapshots::a_snapshot_that_was_not_received_whole_leaves_nothing";
     with_faults(name, on_images(), &SHORT_LOG, async |site| {
         let receipts = stopped_at(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
-        // Killed only: what it had staged lies on the disk.
+        // Kill without a power cut, so that the staged files stay on the disk.
         site.kill_host(VICTIM)?;
         ensure!(staged(site)? > 0, "nothing was staged, so nothing is left to delete");
         comes_back(site, receipts).await

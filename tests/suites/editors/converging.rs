@@ -1,4 +1,4 @@
-//! Everybody who has a document open comes to the same text, durable when it is said to be.
+//! Tests that all editors of a document converge to the same text, and that text reported as synced is durable.
 
 use anyhow::{Result, ensure};
 use conclave_tests::node::{Editor, Opening, Protocol};
@@ -11,9 +11,9 @@ use tokio::sync::Mutex;
 use crate::scene::{Scene, holds_exactly, play, words};
 use Protocol::{Hocuspocus, YWebsocket};
 
-/// Words that each of several writers types at once.
+/// Number of words that each concurrent writer types.
 const WORDS: usize = 100;
-/// Random edits of each editor.
+/// Number of random edits per editor.
 const EDITS: u32 = 200;
 
 async fn type_at_end(editor: &mut Editor, words: &[String]) -> Result<()> {
@@ -30,7 +30,7 @@ async fn type_at_start(editor: &mut Editor, words: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Two editors and a program write into one document at once, and the editors see each other.
+/// Two editors and a gRPC client write to one document concurrently, and the editors see each other's awareness state.
 async fn all_converge(scene: &Scene, protocol: Protocol) -> Result<()> {
     let document = "notes/café 1";
     let mut ada = scene.editor(protocol, document).await?;
@@ -58,7 +58,7 @@ async fn all_converge(scene: &Scene, protocol: Protocol) -> Result<()> {
     bob.until("ada is gone", |state| state.shown_by(ada_is).is_none()).await?;
     late.until("ada is gone", |state| state.shown_by(ada_is).is_none()).await?;
 
-    // Who is killed cannot say goodbye.
+    // A killed editor cannot clear its awareness state, so the server must do it.
     late.show(json!({"user": {"name": "Eve"}})).await?;
     let late_is = late.read().await?.client;
     bob.until("the late one", |state| state.shown_by(late_is).is_some()).await?;
@@ -86,7 +86,7 @@ async fn what_hocuspocus_counts_as_synced_is_durable() {
             editor.append(&word).await?;
             typed.push_str(&word);
             editor.until("nothing is unsynced", |state| state.look.unsynced == Some(0)).await?;
-            // At once: nothing to wait for is left.
+            // Read without retrying: the synced text must already be there.
             let text = scene.text("notes/synced").await?;
             ensure!(text == typed, "{typed:?} is synced, and a program reads {text:?}");
         }
@@ -137,7 +137,7 @@ async fn random_edits_through_two_gateways_converge() {
         for editor in &mut editors {
             editor.event("scribbled").await?;
         }
-        // What Yjs holds, what the hosts hold, and what pycrdt makes of it.
+        // Compare the text of Yjs, of the hosts and of pycrdt.
         for protocol in scene.protocols() {
             editors.push(scene.editor(protocol, document).await?);
         }

@@ -1,8 +1,10 @@
-//! Stock editors play random histories against a room; in the end all copies of the document are equal.
+//! Unmodified Yjs clients play random editing histories against a room. In the end, all copies of the document must be
+//! equal.
 //!
-//! `tests/editors/histories.mjs` plays one history and compares the copies. It says what editors do, and what the room
-//! may leave out. The seed of a history decides everything but timing, and `CONCLAVE_SEED` plays that one first. When a
-//! history fails, shorter ones and ones with fewer editors are tried, and the smallest that still fails is printed.
+//! `tests/editors/histories.mjs` plays one history and compares the copies. It defines the editors' actions, and the
+//! content that the room may omit. A history's seed determines everything except timing, and `CONCLAVE_SEED` sets the
+//! first seed. When a history fails, the test shrinks it to fewer steps and editors, and prints the smallest one that
+//! still fails.
 
 use std::env;
 use std::process::Stdio;
@@ -19,27 +21,27 @@ use tokio::time::{Instant, timeout};
 use crate::scene::{ROOM, Scene, name_of, play};
 
 const PROGRAM: &str = include_str!("../../editors/histories.mjs");
-/// Seconds for which histories are played; without it, [`DEFAULT_SECONDS`].
+/// Environment variable with the test's duration in seconds. Default: [`DEFAULT_SECONDS`].
 const SECONDS: &str = "CONCLAVE_HISTORIES_SECONDS";
 const DEFAULT_SECONDS: u64 = 10;
 
-/// Editors and steps of a whole history. So many steps have each act of the program at least once.
+/// Numbers of editors and steps in a full history. This many steps include each action of the program at least once.
 const EDITORS: usize = 4;
 const STEPS: usize = 40;
 
-/// Longest time on one cluster. With a last history and the search for the smallest it is within the limit of a test.
+/// Maximum time on one cluster. It leaves room for a last history and for shrinking within the test timeout.
 const ROUND: Duration = Duration::from_secs(40);
-/// Far above what one history takes.
+/// Timeout of one history, far above its normal duration.
 const HISTORY_WITHIN: Duration = Duration::from_secs(50);
 const SHRINK_WITHIN: Duration = Duration::from_secs(45);
 
-/// A history, or a part of one.
+/// A random history, possibly shrunk to fewer editors or steps.
 #[derive(Debug, Clone)]
 struct History {
     seed: u32,
     /// Numbers of the editors that take part.
     editors: Vec<usize>,
-    /// Number of steps that are played, from the first.
+    /// Number of steps to play, starting with the first.
     steps: usize,
 }
 
@@ -48,7 +50,7 @@ impl History {
         History { seed, editors: (0..EDITORS).collect(), steps: STEPS }
     }
 
-    /// Plays it on a document of its own, which a program must be able to read afterwards.
+    /// Plays the history on a new document, then checks that a gRPC client can read the document.
     async fn play(&self, scene: &Scene) -> Result<()> {
         let editors: String = self.editors.iter().map(ToString::to_string).collect();
         let document = format!("histories/{}-{}-{editors}", self.seed, self.steps);
@@ -77,10 +79,10 @@ impl History {
     }
 }
 
-/// Plays histories one after the other, each from the next seed, for so long and at least one.
+/// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
 async fn play_for(time: Duration, seed: &mut u32, scene: &Scene) -> Result<()> {
     let end = Instant::now() + time;
-    // Editors hold large pictures until then.
+    // Wait for the latest feature level, because editors hold back large pictures until then.
     scene.cluster.lock().await.reach_latest_level().await?;
     let mut played = 0;
     while played == 0 || Instant::now() < end {
@@ -95,7 +97,7 @@ async fn play_for(time: Duration, seed: &mut u32, scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Looks for a smaller history that fails too, and returns the failure of the smallest.
+/// Shrinks a failing history, and returns the error of the smallest one that still fails.
 async fn smallest(mut failing: History, mut failure: Error, scene: &Scene) -> Error {
     let shrinking = async {
         let mut passing = 0_usize;
@@ -114,7 +116,7 @@ async fn smallest(mut failing: History, mut failure: Error, scene: &Scene) -> Er
             }
         }
     };
-    // Out of time, the smallest so far is as good as any.
+    // On timeout, report the smallest failing history found so far.
     let _ = timeout(SHRINK_WITHIN, shrinking).await;
     let History { seed, editors, steps } = failing;
     failure.context(format!("CONCLAVE_SEED={seed} fails, also with the editors {editors:?} alone and {steps} steps"))

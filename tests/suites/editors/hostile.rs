@@ -1,4 +1,4 @@
-//! What editors should not do, by mistake or on purpose: it is answered, and nobody else is hit by it.
+//! Tests editors that misbehave, by mistake or on purpose. They get an error, and other editors are not affected.
 
 use anyhow::{Result, ensure};
 use conclave_document::Replica;
@@ -10,9 +10,9 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_B
 use crate::scene::{Scene, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
-/// Of what fills a document: with what surrounds it a part that divides the document's limit.
+/// Size of each filler text. With its encoding overhead, it divides the document size limit.
 const FILLING_BYTES: usize = UPDATE_PART_BYTES - 64;
-/// More than buffers between two processes hold.
+/// Number of bytes sent to an editor that does not read: more than the buffers between two processes hold.
 const UNREAD_BYTES: usize = 16 << 20;
 const PASTE_BYTES: usize = 256 << 10;
 const FLOOD: u32 = 20_000;
@@ -21,7 +21,7 @@ async fn two_editors(scene: &Scene, protocol: Protocol, document: &str) -> Resul
     Ok([scene.editor(protocol, document).await?, scene.editor(protocol, document).await?])
 }
 
-/// Waits until an editor is told why something is not saved. Hocuspocus gets the reason in a message of the application.
+/// Waits until an editor receives the reason why an edit was refused. Hocuspocus gets it in a stateless message.
 async fn is_denied(protocol: Protocol, editor: &mut Editor) -> Result<()> {
     let (event, field) = if protocol == Hocuspocus { ("stateless", "payload") } else { ("denied", "reason") };
     let denied = editor.event(event).await?;
@@ -43,15 +43,16 @@ async fn what_is_no_update_is_denied_and_editing_goes_on() {
             bob.until("a word after it", |state| state.text == "a;b;").await?;
             let is_unsynced = |state: &State| protocol == YWebsocket || state.look.unsynced > Some(0);
             ada.until("what was refused to stay unsynced", is_unsynced).await?;
-            // One value that cannot be cut.
+            // One oversized value, which cannot be split into smaller updates.
             ada.embed(MAX_UPDATE_BYTES + 1).await?;
             is_denied(protocol, &mut ada).await?;
             bob.append("c;").await?;
             ada.until("what others write", |state| state.text == "a;b;c;").await?;
-            // What follows the value is kept.
+            // Edits after the refused value are stored.
             ada.append("d;").await?;
             bob.until("a word after the value", |state| state.text == "a;b;c;d;").await?;
-            // That word builds on the value, so the editor is asked for all it has. The room then lacks only the value.
+            // That word depends on the refused value, so the server asks the editor for its full state. The room then
+            // lacks only the value.
             let is_synced = |state: &State| state.text == "a;b;c;d;" && state.look.unsynced.unwrap_or(0) == 0;
             let state = ada.until("all but the value to be synced", is_synced).await?;
             ensure!(state.look.connects == 1, "{} connections", state.look.connects);

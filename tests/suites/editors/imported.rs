@@ -1,4 +1,4 @@
-//! Documents that people typed for weeks somewhere else: the first editor that opens them brings them whole.
+//! Tests the import of large existing documents: the first editor that opens one uploads its whole state.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use conclave_workload::patience::eventually;
 
 use crate::scene::{Scene, play};
 
-/// Edits of each document where the recorded ones are not at hand.
+/// Number of generated edits per document when the recorded traces are not available.
 const STAND_IN_EDITS: usize = 20_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

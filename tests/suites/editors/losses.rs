@@ -1,4 +1,4 @@
-//! Nothing that was typed is lost: with a host, with the gateway, or offline.
+//! Tests that no typed text is lost when a host or the gateway is killed, or when an editor is offline.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use tokio::time::interval;
 
 use crate::scene::{ROOM, holds_exactly, play};
 
-/// A fast typist, so that much is under way when something is lost.
+/// Interval between keystrokes. It is short, so that many edits are in flight when a process is killed.
 const KEYSTROKE: Duration = Duration::from_millis(10);
-/// More than an update of ours may have, several times over.
+/// Size of the pasted text: several times the size of one stored update.
 const PASTED_BYTES: usize = 3 << 20;
 
-/// Types words until told to stop; returns them.
+/// Types words until `stop` is set, and returns them.
 async fn keep_typing(editor: &mut Editor, writer: String, mut stop: watch::Receiver<bool>) -> Result<Vec<String>> {
     let (mut pace, mut typed) = (interval(KEYSTROKE), Vec::new());
     while !*stop.borrow_and_update() {
@@ -29,7 +29,8 @@ async fn keep_typing(editor: &mut Editor, writer: String, mut stop: watch::Recei
     Ok(typed)
 }
 
-/// All editors type while something is lost, until `losing` has seen that work goes on.
+/// Makes all editors type until `losing`, which injects a fault and waits for recovery, completes. Returns the typed
+/// words.
 async fn type_through(
     editors: &mut [Editor],
     act: &str,
@@ -79,7 +80,7 @@ async fn nothing_typed_is_lost_with_the_leader_or_the_gateway() {
             let losing = async {
                 reach(&progress, progress.events() + 100).await;
                 scene.cluster.lock().await.restart_gateway()?;
-                // They come back: what one types is not all.
+                // Wait for enough updates to show that the editors have reconnected.
                 reach(&progress, progress.events() + 300).await;
                 Ok(())
             };
@@ -127,7 +128,7 @@ async fn what_is_typed_offline_arrives() {
     .await;
 }
 
-/// Characters of one, two, three and four bytes, of one and two units.
+/// Returns a large text with characters of one to four UTF-8 bytes, and of one or two UTF-16 units.
 fn pasted() -> String {
     let lines = (0..).map(|line| format!("{line}: Grüße, 世界 😀\n"));
     let within = |bytes: &mut usize, line: String| {
@@ -152,7 +153,7 @@ async fn three_mebibytes_pasted_offline_arrive() {
             let settled = away.until("to be settled", |state| state.is_settled()).await?;
             ensure!(settled.look.connects == 2, "{}: {} connections", protocol.name(), settled.look.connects);
             ensure!(scene.text(&document).await? == pasted, "a program reads another text");
-            // It is as good as any other text then.
+            // Editing continues normally after the large paste.
             away.append("end").await?;
             here.until("what follows", |state| state.text.ends_with("end")).await?;
         }

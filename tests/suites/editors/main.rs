@@ -1,5 +1,5 @@
-//! Stock editors of Yjs edit documents over WebSockets, beside programs that do over gRPC: y-websocket and Hocuspocus as
-//! their makers publish them, each a process of Node, and pycrdt in Python, against real processes of ours.
+//! Tests unmodified Yjs clients over WebSockets, alongside gRPC clients, against a cluster of real processes. The
+//! clients are y-websocket and Hocuspocus as published on npm, each in a Node process, and pycrdt in Python.
 
 mod converging;
 mod histories;

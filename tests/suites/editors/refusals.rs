@@ -1,4 +1,4 @@
-//! Who may not do something is told so, and why, as the editor's protocol says it.
+//! Tests that a refused editor gets the refusal and its reason in the form that its protocol defines.
 
 use anyhow::{Context, Result, ensure};
 use conclave_auth::{Rights, TokenKey};
@@ -12,11 +12,10 @@ use futures::future::try_join_all;
 use crate::scene::{HOUR, Scene, holds_exactly, minted, name_of, now, one_path, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Waits until an editor is told that it may not have the document, or not any more, as its protocol says that: with
-/// y-websocket the socket is closed with this code. With Hocuspocus, whose socket may be for other documents too, the
-/// token is denied, or the document is closed.
+/// Waits until an editor is refused access to its document. With y-websocket, the socket is closed with `code`. With
+/// Hocuspocus, whose socket may carry other documents too, the token is denied or only that document is closed.
 async fn refusal(protocol: Protocol, code: u16, editor: &mut Editor) -> Result<()> {
-    /// What Hocuspocus calls the close of one document.
+    /// Code that Hocuspocus reports when a single document is closed.
     const CLOSED: u16 = 1000;
     let code = match (protocol, code) {
         (YWebsocket | Pycrdt, code) => code,
@@ -44,7 +43,7 @@ async fn refusals_say_why() {
         let reader = minted(&scene.key, one_path("notes/*", true), now()?)?;
         for protocol in Protocol::ALL {
             let proper = scene.opening(protocol, "notes/a");
-            // An address is tidied before it is sent, unless what is untidy about it is hidden.
+            // The client normalises its URL before sending it, so the `..` must be hidden by escaping the slash.
             let untidy = match protocol {
                 YWebsocket | Pycrdt => "notes/..%2Fa",
                 Hocuspocus => "notes/../a",
@@ -64,7 +63,7 @@ async fn refusals_say_why() {
             if protocol == YWebsocket {
                 cases.push(("a document not to be made", 4404, Opening { create: Some(false), ..proper }));
             }
-            // At once, since the sockets of refused editors stay open for some seconds.
+            // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
             let refused = cases.into_iter().map(|(what, code, opening)| async move {
                 let mut editor = scene.kit.open(opening)?;
                 let refused = refusal(protocol, code, &mut editor).await;
@@ -96,7 +95,8 @@ async fn who_may_only_read_changes_nothing() {
             if protocol == YWebsocket {
                 reader.event("denied").await?;
             }
-            // It stays, and hears what others write; nobody hears what it wrote.
+            // The read-only editor stays connected and receives other editors' edits. Its own edits are not
+            // distributed.
             writer.append("more;").await?;
             let expected = ["kept;", "not this;", "more;"].map(str::to_owned);
             let state = reader.until("what is written", |state| holds_exactly(&state.text, &expected)).await?;
@@ -131,12 +131,12 @@ async fn a_deleted_document_is_closed() {
     .await;
 }
 
-/// What happens to a document while an editor that has it is offline.
+/// A change made to a document while one of its editors is offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Meanwhile {
     Deleted,
     Renamed,
-    /// Deleted, and another one is made at its path.
+    /// The document is deleted, and a new one is created at the same path.
     Replaced,
 }
 
@@ -152,7 +152,7 @@ async fn a_document_that_left_its_path_does_not_come_back_with_an_offline_editor
         let cases = Protocol::ALL.into_iter().flat_map(|protocol| {
             [Meanwhile::Deleted, Meanwhile::Renamed, Meanwhile::Replaced].map(|meanwhile| (protocol, meanwhile))
         });
-        // At once, since the sockets of refused editors stay open for some seconds.
+        // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
         let refused = cases.map(|(protocol, meanwhile)| async move {
             let refused = comes_back_too_late(scene, protocol, meanwhile).await;
             refused.with_context(|| format!("{}: {meanwhile:?}", protocol.name()))
@@ -214,10 +214,10 @@ async fn append_as_program(scene: &Scene, document: &str, text: &str) -> Result<
     Ok(())
 }
 
-/// Takes an editor offline, and passes over what it tells of the end of its socket.
+/// Disconnects an editor and discards the resulting `closed` events.
 async fn go_offline(editor: &mut Editor) -> Result<()> {
     editor.disconnect().await?;
-    // Its answer comes behind that.
+    // This response arrives after the `closed` events, so they are all buffered by then.
     editor.look().await?;
     while editor.told("closed") {
         editor.event("closed").await?;

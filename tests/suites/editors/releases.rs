@@ -1,6 +1,7 @@
-//! Every release of the providers that people run stays connected, comes back, and does not hammer the gateway.
+//! Tests that every supported provider release stays connected, reconnects, and does not flood the gateway with
+//! reconnects.
 //!
-//! All releases run at once, so that what takes half a minute takes it once.
+//! All releases run concurrently, so that a half-minute wait is paid only once.
 
 use std::time::Duration;
 
@@ -15,17 +16,17 @@ use serde_json::json;
 use crate::scene::{HOUR, Scene, holds_exactly, minted, now, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Providers reconnect when they have got no message for 30 s, which they check every 3 s.
+/// Idle time that an editor must survive. Providers reconnect after 30 s without a message, which they check every 3 s.
 const QUIET: Duration = Duration::from_secs(36);
-/// What a page's `token` function may take, in milliseconds: more than the 10 s for which an earlier gateway waited.
+/// Delay of a slow `token` callback, in milliseconds. It exceeds the 10 s that an earlier gateway version waited.
 const SLOW_TOKEN: &str = "12000";
-/// What is left of a token that ends while its document is open.
+/// Remaining lifetime of a token that expires while its document is open.
 const SHORT: Duration = Duration::from_secs(15);
-/// Of a picture as a data URL, in bytes: one that everybody sees, and one over the limit.
+/// Sizes of pictures as data URLs, in bytes: one within the awareness limit, and one over it.
 const PORTRAIT_BYTES: usize = 6 << 10;
 const POSTER_BYTES: usize = 100 << 10;
 
-/// All edit one document, see each other, lose their lines and come back.
+/// All releases edit one document, see each other's awareness state, lose their connections and reconnect.
 async fn edit_together(scene: &Scene) -> Result<()> {
     let document = "notes/together";
     let opened = scene.releases().into_iter().map(|release: Release| async move {
@@ -80,7 +81,7 @@ async fn all_see_each_other(editors: &mut [(Release, Editor)]) -> Result<()> {
     try_join_all(seeing).await.map(drop)
 }
 
-/// Whether somebody of this name is seen, with a portrait of so many bytes.
+/// Returns true if the editor sees a user with this name and a portrait of `portrait` bytes.
 fn is_seen(state: &State, name: &str, portrait: usize) -> bool {
     state.awareness.values().any(|shown| {
         let seen = shown["user"]["portrait"].as_str().map_or(0, str::len);
@@ -88,11 +89,12 @@ fn is_seen(state: &State, name: &str, portrait: usize) -> bool {
     })
 }
 
-/// Each is alone with a document in which nothing happens, and what it types after that arrives.
+/// Each release stays connected to an idle document, and its edit after the idle time is stored.
 async fn stay_in_quiet_rooms(scene: &Scene) -> Result<()> {
     let staying = scene.releases().into_iter().enumerate().map(|(number, release)| async move {
         let document = format!("notes/quiet-{number}");
-        // The program for pycrdt takes no options, and y-websocket has its token in the address.
+        // Only Hocuspocus has a token callback. The pycrdt program takes no options, and y-websocket puts its token in
+        // the URL.
         let options: &[&str] = if release.protocol == Hocuspocus { &["--token-takes", SLOW_TOKEN] } else { &[] };
         let mut editor = scene.kit.open_release(release, scene.opening(release.protocol, &document), options)?;
         editor.event("synced").await?;
@@ -174,7 +176,7 @@ async fn a_person_with_too_large_a_picture_is_seen_without_it() {
             let mut bob = scene.editor(protocol, &document).await?;
             ada.show(json!({"user": {"name": "ada", "portrait": "x".repeat(POSTER_BYTES)}})).await?;
             bob.until("ada without her picture", |state| is_seen(state, "ada", 0)).await?;
-            // She sees herself as the others do.
+            // Ada's own awareness state loses the picture too.
             ada.until("that it is too large", |state| is_seen(state, "ada", 0)).await?;
             ensure!(protocol == Hocuspocus || ada.told("denied"), "y-websocket was not told the reason");
         }

@@ -1,4 +1,4 @@
-//! A cluster with a room, and the editors that come to it.
+//! Fixture of the editor tests: a cluster with a room, and helpers that connect editors to it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 pub const ROOM: &str = "letters";
-/// Far above what a test takes; within it, each wait has a limit of its own.
+/// Test timeout, far above the normal duration. Each wait within a test also has its own timeout.
 pub const TEST_WITHIN: Duration = Duration::from_secs(150);
 pub const HOUR: Duration = Duration::from_secs(3_600);
 
-/// A cluster with a room, and what editors and programs need to come to it.
+/// A cluster with a room, and the addresses and credentials that editors and gRPC clients need.
 pub struct Scene {
     pub kit: Kit,
     pub cluster: Arc<Mutex<Cluster>>,
     pub gateway: String,
     pub client: Client,
     pub key: TokenKey,
-    /// With every right.
+    /// Admin token.
     pub token: String,
 }
 
-/// Runs one test, whose name is that of the function that calls this.
+/// Runs one test on a new cluster. `name` is the name of the calling function.
 pub async fn play(name: &str, test: impl AsyncFnOnce(&Scene) -> Result<()>) {
     let kit = match Kit::find() {
         Ok(kit) => kit,
@@ -67,7 +67,7 @@ impl Scene {
         Opening { protocol, gateway: &self.gateway, room: ROOM, document, token: &self.token, create: None }
     }
 
-    /// Those of npm, and pycrdt where it is installed; a test counts as skipped without it.
+    /// Returns the npm providers, plus pycrdt if it is installed. Without pycrdt, the test counts as skipped.
     pub fn protocols(&self) -> Vec<Protocol> {
         let python = self.kit.python().inspect_err(|lack| say_skipped("pycrdt among the editors", lack));
         Protocol::ALL.into_iter().chain(python.is_ok().then_some(Protocol::Pycrdt)).collect()
@@ -79,14 +79,14 @@ impl Scene {
         Release::ALL.into_iter().chain(python.map(Protocol::newest)).collect()
     }
 
-    /// An editor that may do everything and has all that the server has.
+    /// Opens an editor with an admin token and waits until it is synced.
     pub async fn editor(&self, protocol: Protocol, document: &str) -> Result<Editor> {
         let mut editor = self.kit.open(self.opening(protocol, document))?;
         editor.event("synced").await?;
         Ok(editor)
     }
 
-    /// The text as a program reads it now: linearizable, so that what was acknowledged is in it.
+    /// Reads the document's text over gRPC. The read is linearizable, so it includes all acknowledged edits.
     pub async fn text(&self, document: &str) -> Result<String> {
         let request = DescribeDocumentRequest { name: name_of(document), ..Default::default() };
         described_text(&self.client.describe_document(request).await?.json)
@@ -98,7 +98,7 @@ impl Scene {
         Ok(listed.documents.iter().any(|found| found.name == name_of(document)))
     }
 
-    /// Notes every update of a document as a program that has it open is told of it; never ends well.
+    /// Follows a document over gRPC and counts its updates in `progress`. Returns only on error.
     pub async fn follow(&self, document: &str, progress: &Progress) -> Result<()> {
         let request = OpenDocumentRequest { name: name_of(document), ..Default::default() };
         let mut stream = self.client.open_document(request).await?.reconnecting(TEST_WITHIN);
@@ -111,7 +111,7 @@ impl Scene {
         bail!("the document's stream ended")
     }
 
-    /// Pushes words one by one, each when the one before is durable.
+    /// Pushes words one by one, each after the previous one is durable.
     pub async fn write(&self, document: &str, words: &[String]) -> Result<()> {
         let mut replica = Replica::new(YjsClient(7));
         for word in words {
@@ -138,18 +138,18 @@ pub fn now() -> Result<Timestamp> {
     Ok(Timestamp(SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_millis() as u64))
 }
 
-/// Nothing but a path, which is read or edited.
+/// Returns permissions for a single path pattern, read-only or editable.
 pub fn one_path(pattern: &str, read_only: bool) -> Rights {
     let paths = vec![SyncPath { pattern: pattern.into(), read_only }];
     Rights { sync: SyncRights::Paths(paths), ..Default::default() }
 }
 
-/// Words of one writer, each typed at once, so that nobody's word lands inside another's.
+/// Returns the words of one writer. Each word is inserted in one edit, so that words never interleave.
 pub fn words(writer: &str, count: usize) -> Vec<String> {
     (0..count).map(|index| format!("{writer}{index};")).collect()
 }
 
-/// Every word is there once, in whatever order.
+/// Returns true if the text consists of exactly these words, in any order.
 pub fn holds_exactly<'a>(text: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
     let found: Vec<&str> = text.split_inclusive(';').collect();
     let words: Vec<&str> = words.into_iter().map(String::as_str).collect();

@@ -1,4 +1,4 @@
-//! Versions of a document that editors have open.
+//! Tests restoring a version of a document that editors have open.
 
 use anyhow::ensure;
 use conclave_proto::v1::restore_document_request::Target;
@@ -28,7 +28,7 @@ async fn a_restored_document_is_edited_and_undone_as_before() {
         for editor in [&mut ada, &mut bob] {
             editor.until("the good text again", |state| state.text == "abcd").await?;
         }
-        // Her last change is gone already, so it is the one before that she takes back.
+        // The restore already removed Ada's last change, so undo reverts the change before it.
         ada.undo().await?;
         bob.until("without her second word", |state| state.text == "ab").await?;
         ada.redo().await?;

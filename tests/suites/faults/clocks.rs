@@ -1,4 +1,5 @@
-//! Wall clocks that jump by two hours: no lease ends early or late by more than two seconds, and nobody else is hit.
+//! Tests wall clocks that jump by two hours: no lease ends more than two seconds early or late, and other clients are
+//! not affected.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -13,11 +14,11 @@ const LAYOUT: Layout =
     Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::OfTheirOwn };
 
 const TWO_HOURS: i64 = 7_200;
-/// Long enough to tell a lease that ends early from one that ends in time.
+/// Lease duration, long enough to distinguish an early expiry from a punctual one.
 const LEASE: Duration = Duration::from_secs(5);
-/// How far off a lease may be.
+/// Maximum allowed error of a lease's expiry time.
 const OFF: Duration = Duration::from_secs(2);
-/// When the jump comes after the lease began.
+/// Delay from the start of the lease to the clock jump.
 const JUMP_AFTER: Duration = Duration::from_millis(500);
 const DAY: i64 = 86_400;
 const WAIT: Duration = Duration::from_secs(20);
@@ -32,7 +33,8 @@ fn a_clock_that_jumps_moves_no_lease() {
             let off = lease_over_a_jump(scene, &client, host, seconds).await?;
             scene.evidence.fact(format!("a lease over a jump to {seconds} s"), format!("{off:?} off"));
             scene.flows().await?;
-            // What it logs as it ends shows by which clock it lived. It starts by that clock too.
+            // The timestamps of the host's shutdown log prove that its clock was shifted. It restarts with the shifted
+            // clock too.
             scene.site.cluster_mut().stop_host(host).await?;
             lived_at(&scene.site.cluster().host_log(host), seconds)?;
             scene.evidence.saw("a host lived in another time");
@@ -46,7 +48,7 @@ fn a_clock_that_jumps_moves_no_lease() {
     });
 }
 
-/// Fails unless the last line of a log was written about so many seconds from now.
+/// Fails unless the timestamp of the log's last line is about `seconds` away from the real time.
 fn lived_at(log: &str, seconds: i64) -> Result<()> {
     let line = log.lines().last().context("an empty log")?;
     let time =
@@ -61,7 +63,7 @@ fn lived_at(log: &str, seconds: i64) -> Result<()> {
     Ok(())
 }
 
-/// How far from its time a lease ended.
+/// Makes a host's clock jump during a lease, and returns the error of the lease's expiry time.
 async fn lease_over_a_jump(scene: &mut Scene, client: &Client, host: usize, to: i64) -> Result<Duration> {
     let queue = "rooms/timed/queues/jobs";
     let items = vec![NewItem { body: to.to_string().into(), ..Default::default() }];
@@ -81,7 +83,7 @@ async fn lease_over_a_jump(scene: &mut Scene, client: &Client, host: usize, to: 
     // The jump comes in the middle of the lease.
     tokio::time::sleep(JUMP_AFTER).await;
     scene.site.jump_clock(host, to)?;
-    // The second one is kept: later items are behind it.
+    // Hold the second delivery with a long lease, so that later rounds do not receive this item.
     let second = receive(WAIT, Duration::from_secs(3_600)).await?;
     let took = began.elapsed();
     ensure!(first.body == second.body, "another item came: {second:?}");

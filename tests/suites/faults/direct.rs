@@ -1,4 +1,4 @@
-//! Reads past the gateway, at one host, as a gateway that has not heard of a failover yet would ask it.
+//! Reads directly from one host, as a gateway would that has not yet learned of a failover.
 
 use std::time::SystemTime;
 
@@ -11,7 +11,7 @@ use conclave_types::Timestamp;
 use prost::Message;
 use tonic::Status;
 
-/// A minute: longer than any fault.
+/// Lifetime of the signed claims: one minute, longer than any fault.
 const LIFETIME_MS: u64 = 60_000;
 
 pub struct Direct {
@@ -21,7 +21,7 @@ pub struct Direct {
 }
 
 impl Direct {
-    /// Connects while the host still answers.
+    /// Connects to a host. Call it before the fault, while the host still responds.
     pub async fn connect(cluster: &Cluster, host: usize) -> Result<Direct> {
         let table = cluster.table().await?;
         let key = table.token_keys.values().next().context("the cluster has no token key")?;
@@ -37,7 +37,7 @@ impl Direct {
         Ok(Direct { raw: RawClient::connect(cluster.host_address(host)).await?, secret, claims })
     }
 
-    /// The room's revision as this host tells it, if it does.
+    /// Reads the room's revision from this host.
     pub async fn revision(&self, room: &str) -> Result<u64, Status> {
         let now = now().map_err(|error| Status::internal(error.to_string()))?;
         let caller = self.raw.with_binary(CLAIMS_HEADER, &sign_claims(&self.secret, &self.claims, now));

@@ -19,13 +19,13 @@ const LAYOUT: Layout = Layout {
     clocks: Clocks::Shared,
 };
 
-/// For a host whose disk fails to notice and to end.
+/// Timeout for a host to detect its failed disk and exit.
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
-/// For the room that the store had set aside before the disk was full to be used up.
+/// Timeout for a host to use up the space that its store preallocated before the disk was full.
 const USED_UP_WITHIN: Duration = Duration::from_secs(40);
-/// Bytes of one message that uses up room.
+/// Size of each filler message.
 const STUFFING: usize = 200 << 10;
-/// How long a majority without disks is watched for acknowledgements that it must not make.
+/// Time for which the test checks that no write is acknowledged while a majority of disks have failed.
 const WATCHED_FOR: Duration = Duration::from_secs(3);
 
 #[test]
@@ -40,7 +40,7 @@ fn a_host_whose_disk_fails_ends_and_acknowledges_nothing() {
         mend(scene, &[leader]).await?;
         ensure!(store(scene.site.data(leader))? == before, "an error of the disk condemned a whole store");
 
-        // Without the disks of a majority nothing that is asked now can be acknowledged: nobody could have synced it.
+        // With a majority of disks failed, no new write can be synced on a quorum, so none may be acknowledged.
         let (_, leader) = scene.victim().await?;
         let both = [leader, (leader + 1) % HOSTS];
         for host in both {
@@ -65,8 +65,8 @@ fn a_host_whose_disk_is_full_ends_and_comes_back_when_there_is_room() {
         scene.site.fill_disk(leader)?;
         used_up(scene, leader, &client).await?;
         scene.flows().await?;
-        // It is started again and again, and must not take what it finds for damage. What it clears away as it starts may
-        // leave room for a while.
+        // The host restarts repeatedly, and must not mistake the full disk for damage. Files that it deletes at startup
+        // may free space for a while.
         used_up(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk(leader) }).await?;
         scene.site.become_whole(MEND_WITHIN).await?;
@@ -84,18 +84,18 @@ async fn used_up(scene: &mut Scene, host: usize, client: &Client) -> Result<()> 
     Ok(())
 }
 
-/// Writes without end into a room of its own: every host has to put it on its disk.
+/// Writes to a separate room forever, so that every host uses up disk space.
 async fn stuff(client: &Client) {
     loop {
         let message =
             Some(NewMessage { r#type: "stuffing".into(), body: vec![7; STUFFING].into(), ..Default::default() });
         let request = PostMessageRequest { parent: "rooms/stuffing".into(), message, ..Default::default() };
-        // Who answers, and whether, is not what this is about.
+        // The result of the write does not matter here.
         let _ = client.post_message(request).await;
     }
 }
 
-/// New disks with what was synced on the old ones; the hosts come back by themselves.
+/// Remounts the failed disks with their synced data, restarts the hosts, and waits until they have caught up.
 async fn mend(scene: &mut Scene, hosts: &[usize]) -> Result<()> {
     for host in hosts {
         scene.site.mend_disk(*host)?;

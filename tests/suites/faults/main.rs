@@ -1,7 +1,8 @@
-//! One fault at a time, each shown to have happened, and what the cluster promises while it lasts and afterwards.
+//! Tests one fault at a time: proves that the fault took effect, and checks the cluster's guarantees during and after
+//! it.
 //!
-//! Every test runs the same load and ends with the same comparison: nothing acknowledged is lost, nothing is there that
-//! nobody wrote, no read was stale, and all replicas are whole again by themselves.
+//! Every test runs the same load and ends with the same checks: no acknowledged write is lost, no unwritten value
+//! appears, no read was stale, and all replicas have recovered by themselves.
 
 mod clocks;
 mod direct;

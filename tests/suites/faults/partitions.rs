@@ -1,4 +1,4 @@
-//! Networks that drop packets: in both directions or in one, between all or between hosts alone.
+//! Tests network partitions: in both directions or in one, from all nodes or only from the other hosts.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +11,11 @@ use super::scene::{HOSTS, SHARDS, Scene, play};
 const LAYOUT: Layout =
     Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Namespaces, clocks: Clocks::Shared };
 
-/// More than five times the longest election timeout.
+/// Duration of a partition: more than five times the longest election timeout.
 const CUT: Duration = Duration::from_secs(5);
-/// Between two questions to a deposed leader.
+/// Interval between two reads from a deposed leader.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// A question that is not answered by then says nothing.
+/// Timeout of such a read. A read that times out is ignored.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const DROPPED: &str = "packets dropped";
 
@@ -72,9 +72,9 @@ fn a_leader_that_hears_nothing_or_is_not_heard_is_replaced() {
     });
 }
 
-/// Lets the cut last, shows that it was one, and ends it.
+/// Keeps the partition for its full duration, checks that it dropped packets, and heals it.
 async fn hold(scene: &mut Scene, began: Instant, leader: usize) -> Result<()> {
-    // How long the cut lasts is the fault, not a condition to wait for.
+    // This sleep sets the duration of the fault. It does not wait for a condition.
     tokio::time::sleep(CUT.saturating_sub(began.elapsed())).await;
     scene.flows().await?;
     let network = scene.site.network()?;

@@ -1,4 +1,4 @@
-//! A leader that stands still for longer than its peers wait for it, and then goes on as if nothing had been.
+//! Tests a leader that is paused for longer than the election timeout, and then resumes unaware that it was replaced.
 
 use std::time::{Duration, Instant};
 
@@ -9,9 +9,9 @@ use futures::future::join_all;
 use super::direct::Direct;
 use super::scene::{HOSTS, SHARDS, play};
 
-/// More than five times the longest election timeout.
+/// Duration of the pause: more than five times the longest election timeout.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Reads that wait in the paused host's sockets when it wakes.
+/// Number of reads that wait in the paused host's sockets when it resumes.
 const READS: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
@@ -26,12 +26,12 @@ fn a_leader_that_was_paused_serves_nothing_stale() {
         let paused = Instant::now();
         scene.flows().await?;
         ensure!(scene.site.cluster().leader_of(&room).await? != leader, "host {leader} cannot lead");
-        // What stands still for this long is the fault, not a condition to wait for.
+        // This sleep sets the duration of the fault. It does not wait for a condition.
         tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;
         let known = scene.ledger.highest_revision(&room)?;
         let questions = (0..READS).map(|_| tokio::time::timeout(ANSWER_WITHIN, direct.revision(&room)));
         let wake = async {
-            // The questions leave first.
+            // Let the reads be sent before the host resumes.
             tokio::task::yield_now().await;
             scene.site.cluster().resume_host(leader)
         };

@@ -1,4 +1,4 @@
-//! A cluster under load with one fault to come, and the end that every test has.
+//! Fixture of the fault tests: a cluster under load, and the final checks that every test runs.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ pub const HOSTS: usize = 3;
 pub const SHARDS: u16 = 4;
 const ROOMS: usize = 4;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
-/// For hosts that were away to have everything again.
+/// Timeout for restarted or reconnected hosts to catch up.
 pub const MEND_WITHIN: Duration = Duration::from_secs(30);
-/// Far above what a test takes, beside other work on the machine.
+/// Test timeout, far above the normal duration on a busy machine.
 const TEST_WITHIN: Duration = Duration::from_secs(180);
 
 pub struct Scene {
@@ -47,14 +47,14 @@ impl Scene {
         Ok(Scene { site, ledger, evidence: Evidence::default(), longest_wait: Duration::ZERO })
     }
 
-    /// The name of a room that is written to, and the host that leads it: a fault there is one that matters.
+    /// Returns a room under load and its leader, so that a fault on that host affects the load.
     pub async fn victim(&self) -> Result<(String, usize)> {
         let room = self.ledger.rooms().into_iter().next().context("no room")?;
         let leader = self.site.cluster().leader_of(&room).await?;
         Ok((room, leader))
     }
 
-    /// What is written from now on is acknowledged in every room, within the time that a failover may take.
+    /// Checks that every room acknowledges a new write within the failover timeout.
     pub async fn flows(&mut self) -> Result<()> {
         let took = self.ledger.flow(FAILOVER_WITHIN).await?;
         self.longest_wait = self.longest_wait.max(took);
@@ -62,7 +62,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Waits until the host has ended by itself. It is started again, as always.
+    /// Waits until the host exits by itself. The supervisor then restarts it as usual.
     pub async fn ends(&mut self, host: usize, within: Duration) -> Result<Ending> {
         let began = Instant::now();
         loop {
@@ -78,7 +78,7 @@ impl Scene {
         }
     }
 
-    /// Everybody is there again, and nothing was lost.
+    /// Checks that all replicas have caught up and that no write was lost.
     async fn close(mut self) -> Result<()> {
         self.site.become_whole(MEND_WITHIN).await?;
         self.flows().await?;

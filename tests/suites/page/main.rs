@@ -1,7 +1,7 @@
-//! The page, as people look at it: two windows of Chromium against real processes of ours.
+//! Tests the web page in two Chromium windows against a cluster of real processes.
 //!
-//! `CONCLAVE_PICTURE=<file>` makes a test leave a picture of its windows: the first one here, and the one with Tiptap in
-//! [`refusals`]. Run one of them by its name.
+//! `CONCLAVE_PICTURE=<file>` saves a screenshot of the windows in two tests: the first one here, and the Tiptap test in
+//! [`refusals`]. Run one of them by name.
 
 mod refusals;
 
@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 const ROOM: &str = "lobby";
 const PICTURE: &str = "CONCLAVE_PICTURE";
-/// Far above what a test takes; within it, each wait has a limit of its own.
+/// Test timeout, far above the normal duration. Each wait within a test also has its own timeout.
 const TEST_WITHIN: Duration = Duration::from_secs(150);
 const LIGHT: Look = Look { dark: false, width: 760, height: 860 };
 const DARK: Look = Look { dark: true, ..LIGHT };
@@ -32,7 +32,7 @@ const DARK: Look = Look { dark: true, ..LIGHT };
 /// A running `conclave dev`, killed when it is dropped.
 struct Dev {
     _process: Child,
-    /// It goes on talking, and ends when nobody could hear it.
+    /// Keeps the stdout pipe open, because the process would exit when writing to a closed pipe.
     _output: Lines<BufReader<ChildStdout>>,
     link: String,
 }
@@ -51,13 +51,13 @@ impl Dev {
         }
     }
 
-    /// `{host}:{port}`.
+    /// Returns the gateway's `{host}:{port}`.
     fn host(&self) -> &str {
         self.link.trim_start_matches("http://").split('/').next().unwrap_or_default()
     }
 }
 
-/// Two windows in which two people are in the same room.
+/// Two browser windows with two users in the same room.
 struct Pair {
     browser: Browser,
     ada: Window,
@@ -79,13 +79,13 @@ impl Pair {
         Ok(Pair { browser, ada, bela })
     }
 
-    /// Waits until both windows show it.
+    /// Waits until both windows satisfy the predicate.
     async fn both(&mut self, what: &str, is_so: impl Fn(&Seen) -> bool) -> Result<Seen> {
         self.browser.until(self.ada, what, &is_so).await?;
         self.browser.until(self.bela, what, &is_so).await
     }
 
-    /// Nothing came from elsewhere, nothing went there, and no console has anything to say.
+    /// Checks that the windows contacted only `host` and logged no console errors or warnings.
     async fn heard_nothing_but(&mut self, host: &str) -> Result<()> {
         let heard = self.browser.heard().await?;
         ensure!(heard.hosts == [host], "requests went to {:?}, and not only to {host}", heard.hosts);
@@ -94,7 +94,7 @@ impl Pair {
     }
 }
 
-/// What runs browsers, unless the test is to be skipped.
+/// Returns the browser tools, or reports the test as skipped and returns `None`.
 fn kit(test: &str) -> Option<Kit> {
     Kit::find().inspect_err(|lack| say_skipped(test, lack)).ok()
 }
@@ -145,7 +145,7 @@ async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
     pair.both("who wrote", |seen| wrote(seen, "Ada") && wrote(seen, "Bela")).await.map(drop)
 }
 
-/// A deletion becomes durable as well, a reload finds its way back, and who closes a window has left.
+/// Checks that a deletion becomes durable, a reloaded window rejoins, and closing a window leaves the room.
 async fn stay_and_leave(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let before = pair.browser.read(ada).await?.revision;
@@ -163,7 +163,7 @@ async fn stay_and_leave(pair: &mut Pair) -> Result<()> {
     pair.browser.until(ada, "that the other has left", has_left).await.map(drop)
 }
 
-/// Who did not choose a name has the one that the page gave, also after reloads.
+/// Checks that a user who chose no name keeps the generated name across reloads.
 async fn keep_a_given_name(browser: &mut Browser, link: &str) -> Result<()> {
     let window = browser.open(link, LIGHT).await?;
     let given = browser.until(window, "a name", |seen| seen.state == "live" && !seen.name.is_empty()).await?.name;
@@ -209,7 +209,7 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     let described = client.describe_document(request).await?;
     ensure!(described_text(&described.json)? == text, "a program reads {}", described.json);
     ensure!(described.revision >= kept.revision, "{} is shown as durable of {}", kept.revision, described.revision);
-    // Who is there is kept in the leader's memory; the gateway tells the next one.
+    // Presence is kept in the leader's memory, and the gateway sends it again to the new leader.
     pair.both("that nobody went with the leader", |seen| seen.people == ["Ada", "Bela"]).await?;
     pair.heard_nothing_but(address.trim_start_matches("http://")).await?;
     let panics = cluster.lock().await.panics();

@@ -1,4 +1,4 @@
-//! What writers see when something of theirs is not saved.
+//! Tests what the page shows when a user's edit is refused.
 
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use tokio::time::timeout;
 
 use super::{DARK, LIGHT, ROOM, TEST_WITHIN, kit, leave_picture};
 
-/// Most bytes of a picture that is a value of 5 MB with what surrounds it.
+/// Size of a pasted picture that, with its encoding overhead, is a value of 5 MB.
 const PICTURE_BYTES: usize = (5 << 20) - 100;
-/// About as much as a document still takes before the page writes into it.
+/// Approximate space left in the document before the page writes to it.
 const FREE_BYTES: usize = 1 << 20;
 const PARAGRAPH: &str = "This paragraph was typed below a picture of 5 MB.";
 
@@ -58,7 +58,7 @@ async fn write_into_a_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> 
     Ok(())
 }
 
-/// Fills a document up to [`FREE_BYTES`], in a root type that the page does not show.
+/// Fills a document until about [`FREE_BYTES`] remain, in a root type that the page does not show.
 async fn fill(client: &Client, document: &str) -> Result<()> {
     const PIECE_BYTES: usize = 500_000;
     let mut replica = Replica::new(YjsClient(7));
@@ -105,7 +105,7 @@ async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Resul
     browser.until_texts(writer, "#saved", is_saved).await?;
     for window in [writer, reader] {
         browser.until_texts(window, ".tiptap p", |texts| texts.iter().any(|text| text == PARAGRAPH)).await?;
-        // The element stays, without an address.
+        // The image element stays, but has no `src`.
         browser.until_texts(window, ".tiptap img[src]", |pictures| pictures.is_empty()).await?;
     }
     leave_picture(&mut browser).await?;

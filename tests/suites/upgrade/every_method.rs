@@ -10,7 +10,7 @@ use conclave_proto::v1::restore_document_request::Target;
 use conclave_proto::v1::*;
 use conclave_types::FeatureLevel;
 
-/// Makes a request of the given fields, with defaults for the others.
+/// Builds a request from the given fields, with defaults for the others.
 macro_rules! request {
     ($request:ident { $($field:ident: $value:expr),* }) => {{
         let mut request = $request::default();
@@ -19,7 +19,8 @@ macro_rules! request {
     }};
 }
 
-/// Creates the room, uses it in every way, and deletes it. Fails if a method of the first level was left out.
+/// Creates the room, calls every method in it, and deletes it. Fails if a method of the first feature level was not
+/// called.
 pub async fn call_all(client: &Client, room: &str) -> Result<()> {
     let mut caller = Caller { client, room, session: None, called: BTreeSet::new(), framed: BTreeSet::new() };
     caller.unary(request!(CreateRoomRequest { name: room })).await?;
@@ -45,7 +46,7 @@ pub async fn call_all(client: &Client, room: &str) -> Result<()> {
 struct Caller<'a> {
     client: &'a Client,
     room: &'a str,
-    /// While there is one, requests that can be frames are sent as frames.
+    /// If set, requests that have a frame form are sent through this session.
     session: Option<Session>,
     called: BTreeSet<&'static str>,
     framed: BTreeSet<&'static str>,

@@ -1,6 +1,6 @@
-//! A cluster of the released version becomes one of the present version, host by host, and nobody notices.
+//! Tests rolling upgrades from the released version to the current one, without disruption to clients.
 //!
-//! `cargo xtask released` builds the released version once; without it there is nothing to upgrade from.
+//! `cargo xtask released` builds the released version once. Without that binary, the tests are skipped.
 
 mod every_method;
 mod mixed;
@@ -25,16 +25,16 @@ use prost::encoding::encode_varint;
 
 const RELEASED: &str = "CONCLAVE_RELEASED_BIN";
 const HOSTS: usize = 3;
-/// Each host leads some.
+/// Number of shards, enough for each host to lead some.
 const SHARDS: u16 = 8;
 const ROOMS: usize = 4;
-/// What every mixture of versions serves at least.
+/// Minimum number of operations of each kind per upgrade step.
 const OPERATIONS_A_STEP: u64 = 20;
 const WHOLE_WITHIN: Duration = Duration::from_secs(60);
-/// For which each mixture is loaded once it is whole.
+/// Time for which each mix of versions runs under load after all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// The released version accepts any number, and reads 256.
+/// Nesting depth of the test document. The released version accepts any depth, but can read only 256 levels.
 const REPLIES: u64 = 300;
 
 #[test]
@@ -80,7 +80,7 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     for host in 0..HOSTS {
         site.become_whole(WHOLE_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
         ensure!(level(site).await? == FeatureLevel::FIRST, "some hosts are old, and what they do not know is in use");
-        // A mixture is to serve for a while, not to reach a state.
+        // This sleep lets the mixed cluster serve for a while. It does not wait for a condition.
         tokio::time::sleep(MIXED_FOR).await;
         site.cluster_mut().upgrade_host(host).await?;
     }
@@ -116,7 +116,7 @@ async fn read_deep_thread(site: &mut Site) -> Result<()> {
     let depth = json.matches('[').count() as u64;
     ensure!(depth == REPLIES + 1, "the root type and {REPLIES} replies are read as {depth} arrays");
 
-    // No blocks, and all clocks of client 1 deleted.
+    // An update with no blocks, whose delete set covers all clocks of client 1.
     let mut deletion = vec![0, 1, 1, 1, 0];
     encode_varint(REPLIES, &mut deletion);
     push(&client, deletion).await?;
@@ -125,7 +125,8 @@ async fn read_deep_thread(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
-/// Returns an update of client 1 that puts an array into the one before it, the first into the root type `t`.
+/// Returns an update of client 1 that nests an array inside the previous one. The first array goes into the root type
+/// `t`.
 fn reply(clock: u64) -> Vec<u8> {
     const TYPE: u8 = 7;
     let mut update = vec![1, 1, 1];
@@ -142,7 +143,7 @@ fn reply(clock: u64) -> Vec<u8> {
     update
 }
 
-/// Repeats until it is acknowledged; an update that a document holds already changes nothing.
+/// Pushes an update, retrying until it is acknowledged. Pushing an update twice has no further effect.
 async fn push(client: &Client, update: Vec<u8>) -> Result<()> {
     let request = PushUpdateRequest { name: THREAD.to_owned(), update: update.into(), ..Default::default() };
     eventually("a pushed update", async || Ok(client.push_update(request.clone()).await.map(drop)?)).await

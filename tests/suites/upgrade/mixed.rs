@@ -1,4 +1,4 @@
-//! A cluster of old and new hosts: each host leads a room, which is used through an old and a new gateway.
+//! Tests a cluster of old and new hosts. Each host leads a room, which is used through an old and a new gateway.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use conclave_workload::patience::eventually;
 
 use crate::{HOSTS, WHOLE_WITHIN, every_method, level};
 
-/// The first `old` hosts run the `released` binary.
+/// Checks that old methods are served and new ones refused. The first `old` hosts run the `released` binary.
 pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     site.become_whole(WHOLE_WITHIN).await?;
     let cluster = site.cluster();
@@ -37,7 +37,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
             [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
-        // An old gateway passes the frames on. A new host refuses them, but does not know the old hosts.
+        // An old gateway forwards the new frames. A new host refuses them, but its error does not list the old hosts.
         if leader >= old {
             send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
         }
@@ -81,9 +81,9 @@ fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns a request of a new method that names only its resource; none for an old method.
+/// Returns a request that sets only its resource name if the method is new, or `None` if it is old.
 fn request_if_new<R: Call>(room: &str) -> Option<R> {
-    // The level is checked after the name is parsed, so its form must fit the service.
+    // The feature level is checked after the name is parsed, so the name must have the service's format.
     let resource = match R::METHOD.path {
         path if path.contains("QueueService") => format!("{room}/queues/jobs"),
         path if path.contains("DocumentService") => format!("{room}/documents/notes"),

@@ -1,4 +1,4 @@
-//! Documents: updates and state vectors that harm, paths, cursors, and what is not there.
+//! Invalid document calls: malicious updates and state vectors, bad paths and cursors, and missing documents.
 
 use bytes::Bytes;
 use conclave_proto::v1::ErrorReason as Reason;
@@ -27,7 +27,7 @@ pub const SEND_AWARENESS: &str = "DocumentService/SendAwareness";
 
 const MISSING: &str = "rooms/here/documents/nothing";
 
-/// Not in canonical form, or over 512 bytes.
+/// Document paths that are not in canonical form.
 const CROOKED: [(&str, &str); 9] = [
     ("an empty path", ""),
     ("a path that begins with a slash", "/a"),
@@ -64,7 +64,7 @@ pub fn awareness(name: &str, payload: Bytes) -> SendAwarenessRequest {
     SendAwarenessRequest { name: name.into(), payload }
 }
 
-/// What would harm who reads it.
+/// Returns calls with updates and state vectors that would harm the code that decodes them.
 pub fn attacks() -> Vec<Call> {
     let pushed = |(name, update): (&'static str, Bytes)| call(name, PUSH, push(DOCUMENT, update), no_update("update"));
     let asked = |(name, state_vector): (&'static str, Bytes)| {

@@ -1,4 +1,4 @@
-//! Values past their limits and out of their ranges.
+//! Calls with values that exceed a size limit or are out of range.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Messages on both lanes, and what a room keeps and tells of them.
+//! Invalid calls for durable and ephemeral messages, message retention and room watches.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub const SEND_EPHEMERAL: &str = "MessagingService/SendEphemeral";
 pub const RECEIVE_EPHEMERAL: &str = "MessagingService/ReceiveEphemeral";
 pub const WATCH: &str = "RoomService/WatchRoom";
 
-/// A uid as participants have it, which nobody has.
+/// A well-formed participant uid that no participant has.
 pub const NOBODYS_UID: &str = "00000000000000000000000000000007";
 
 const TYPE: usize = MAX_MESSAGE_TYPE_BYTES;
@@ -56,7 +56,8 @@ pub fn listen(room: &str, participant_uid: &str) -> ReceiveEphemeralRequest {
     ReceiveEphemeralRequest { parent: room.into(), participant_uid: participant_uid.into() }
 }
 
-/// Messages with one thing too large or missing, with what the fault says of it; none for no message at all.
+/// Returns messages with one oversized or missing part, each with its expected error. `None` stands for a request
+/// without a message.
 pub fn bad_messages() -> Vec<(&'static str, Option<NewMessage>, Expected)> {
     let labels = |count: usize, key: usize, value: usize| -> BTreeMap<String, String> {
         (0..count).map(|number| (format!("{number:0key$}"), "v".repeat(value))).collect()

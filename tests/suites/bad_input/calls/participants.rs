@@ -1,4 +1,4 @@
-//! Participants: names, roles, attributes and leases.
+//! Invalid participant calls: bad names, roles, attributes and leases.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ pub fn watch(parent: &str) -> WatchParticipantsRequest {
     WatchParticipantsRequest { parent: parent.into() }
 }
 
-/// Requests of `admin` to attach that are refused.
+/// Returns attach requests that are refused when `admin` sends them.
 pub fn bad_attachings() -> Vec<(&'static str, AttachParticipantRequest, Expected)> {
     let named = |name, participant: &str| (name, attach(participant), invalid("participant"));
     let lease = |name, seconds, nanos| {

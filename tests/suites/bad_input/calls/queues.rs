@@ -1,5 +1,5 @@
-//! Requests about queues with one mistake each, for calls and frames alike: beside what every request can get wrong,
-//! which stands in its own table.
+//! Invalid queue requests with one mistake each, used both as unary calls and as session frames. Mistakes common to all
+//! requests have their own table.
 
 use bytes::Bytes;
 use conclave_proto::v1::client_frame::Body;
@@ -21,16 +21,16 @@ use crate::place::{QUEUE, ROOM};
 
 pub const CONSUME: &str = "QueueService/ConsumeItems";
 
-/// A queue that is not there.
+/// Name of a queue that does not exist.
 pub const NOTHING: &str = "rooms/here/queues/nothing";
 const CROOKED: &str = "rooms/here/queues/\n";
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 const DAY: i64 = 24 * 60 * 60;
 
-/// What is the same by call and by frame.
+/// An invalid request that gets the same error as a unary call and as a session frame.
 pub type Mistake = (&'static str, Body, Expected);
 
-/// The method that takes a frame's request, and the request.
+/// Converts a frame body to the matching unary method and its encoded request.
 fn unary(body: Body) -> (&'static str, Bytes) {
     fn of(method: &'static str, request: impl Message) -> (&'static str, Bytes) {
         (method, request.encode_to_vec().into())
@@ -75,7 +75,7 @@ pub fn mistakes() -> Vec<Mistake> {
     all
 }
 
-/// One request of each kind that needs a scope, with the scope, for a queue that exists.
+/// Returns one request of each kind that needs a scope, with that scope. The requests address an existing queue.
 pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
     let rows = [
         ("create a queue without the scope", "queues.send", create(NOTHING, QueueSettings::default())),
@@ -105,7 +105,7 @@ pub fn consume(queue: &str) -> ConsumeItemsRequest {
     ConsumeItemsRequest { parent: queue.into(), ..Default::default() }
 }
 
-/// What a token may not do that receives here and may not send.
+/// Returns a move that must be refused for a token that may receive from the source but not send to the destination.
 pub fn move_without_a_place() -> Call {
     let (method, request) = unary(carry(QUEUE, NOTHING));
     bytes("a move to where one may not send", method, vec![request], needs("queues.send"))
@@ -144,7 +144,7 @@ fn missing() -> Vec<Mistake> {
     rows.chain(crooked.into_iter().map(|(name, body)| (name, body, bad_name("queue")))).collect()
 }
 
-/// Deliveries that the queue never made. Its one item was never received.
+/// Returns requests that name deliveries which the queue never made. The queue's only item was never received.
 fn forged() -> Vec<Mistake> {
     let unknown = |index: usize| refused(Code::InvalidArgument, Reason::DeliveryUnknown).with("index", index);
     let ids: [&[(u64, u32)]; 5] = [&[(99, 1)], &[(1, 1)], &[(0, 1)], &[(1, 0)], &[(u64::MAX, u32::MAX)]];
@@ -252,7 +252,7 @@ fn settling() -> Vec<Mistake> {
     all
 }
 
-/// What a queue may not be told, whether it is made or changed.
+/// Returns invalid queue settings, each in a create request and in an update request.
 fn settings() -> Vec<Mistake> {
     type Set = fn(&mut QueueSettings, Duration);
     let durations: [(i64, &str, Set); 5] = [
@@ -378,7 +378,7 @@ fn only_by_call() -> Vec<Call> {
     all
 }
 
-/// Times that nothing takes which takes so many seconds at most.
+/// Returns durations that are invalid for a field whose maximum is `longest` seconds.
 pub fn too_long(longest: i64) -> impl Iterator<Item = (&'static str, Duration)> {
     let of = |seconds, nanos| Duration { seconds, nanos };
     [

@@ -1,4 +1,4 @@
-//! Callers who may not.
+//! Calls with a missing, invalid or insufficient token.
 
 use anyhow::Result;
 use conclave_auth::{OpenRooms, Rights};

@@ -1,4 +1,5 @@
-//! Each method without its scope: with no right at all, with every right but the one, and with paths that end elsewhere.
+//! Calls each method without its scope: with no permissions, with all permissions except the needed one, and with
+//! grants for other paths.
 
 use bytes::Bytes;
 use conclave_auth::{MessagingRights, OpenRooms, QueueRights, Queues, Rights, RoomRights, SyncPath, SyncRights};
@@ -20,7 +21,7 @@ use crate::updates;
 
 const READ_ONLY: &str = "sync, not read-only";
 
-/// Every right, said one by one.
+/// Returns every permission, granted individually instead of through `admin`.
 pub fn everything() -> Rights {
     Rights {
         admin: false,
@@ -31,7 +32,7 @@ pub fn everything() -> Rights {
     }
 }
 
-/// Every right but one.
+/// Returns every permission except `scope`.
 pub fn without(scope: &str) -> Rights {
     let mut rights = everything();
     match scope {
@@ -48,7 +49,7 @@ pub fn without(scope: &str) -> Rights {
     rights
 }
 
-/// Paths that may be edited, paths that may be read, and nothing else.
+/// Returns permissions for only a few document paths, some editable and some read-only.
 pub fn some_paths() -> Rights {
     let granted = |path: &str, read_only| SyncPath { pattern: path.into(), read_only };
     let paths = vec![granted("drafts/*", false), granted("plan", false), granted("notes/*", true)];
@@ -69,7 +70,7 @@ pub fn matrix(place: &Place) -> Vec<Call> {
 
 type Make = Box<dyn Fn() -> Call>;
 
-/// Each method with the scope that it needs.
+/// Returns a call of each method, with the scope that it needs.
 fn gated() -> Vec<(&'static str, Make)> {
     fn row<M: prost::Message + Clone + 'static>(
         scope: &'static str,
@@ -98,7 +99,7 @@ fn gated() -> Vec<(&'static str, Make)> {
     ]
 }
 
-/// Each method of queues without its scope, and with every right for another queue only.
+/// Returns calls of each queue method without its scope, and with permissions for a different queue only.
 pub fn queues(place: &Place) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let others = || Queues::Only(["other".parse().expect("a queue")].into());
@@ -118,7 +119,7 @@ pub fn queues(place: &Place) -> Vec<Call> {
     all
 }
 
-/// What edits needs a path that is not read-only.
+/// Returns edits without the required write access to the document path.
 pub fn edits(place: &Place) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let tokens = [bearer(Rights::default()), bearer(without("sync"))];
@@ -154,14 +155,14 @@ pub fn paths(place: &Place) -> Vec<Call> {
         call("a renaming to a path that is read-only", RENAME, rename(&at("drafts/a"), &at("notes/a")), no_edit()),
         call("a renaming to a path of no grant", RENAME, rename(&at("drafts/a"), &at("letters/a")), no_edit()),
         call("a deletion of a path that is read-only", DELETE_DOCUMENT, delete(&at("notes/a")), no_edit()),
-        // Not refused for its scope, but nothing is made either.
+        // The scope check passes, but a read-only grant does not create the document.
         call("opening makes nothing that is read-only", OPEN, missing, no_document()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))
     .into()
 }
 
-/// A token of another room, with every right there.
+/// Returns calls with an admin token that is valid only for another room.
 pub fn strangers(place: &Place) -> Vec<Call> {
     let elsewhere = OpenRooms::One("elsewhere".parse().expect("a room"));
     let token = place.token("guest", elsewhere, Rights::admin()).expect("a token is made");

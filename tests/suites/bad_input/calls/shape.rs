@@ -1,4 +1,4 @@
-//! Requests that are no requests, and names of what is not there.
+//! Calls with malformed bytes, invalid names, and names of resources that do not exist.
 
 use bytes::Bytes;
 use conclave_proto::v1::ErrorReason as Reason;
@@ -18,7 +18,7 @@ use crate::place::{QUEUE, ROOM};
 pub fn malformed() -> Vec<Call> {
     let malformed = || refused(Code::InvalidArgument, Reason::Malformed);
     let one = |message: &[u8]| vec![Bytes::copy_from_slice(message)];
-    // A proper resource in field 1, then `rest`.
+    // Encodes a valid resource name in field 1, followed by `rest`.
     let after_parent = |rest: &[u8]| {
         let mut message = SendItemsRequest { parent: QUEUE.into(), ..Default::default() }.encode_to_vec();
         message.extend_from_slice(rest);

@@ -1,4 +1,4 @@
-//! Versions of documents: labels, numbers and moments that are none, versions that are not there, and who may not.
+//! Invalid calls for document versions: bad labels, numbers and times, missing versions, and missing permissions.
 
 use conclave_auth::{OpenRooms, Rights, SyncPath, SyncRights};
 use conclave_proto::v1::restore_document_request::Target;
@@ -22,7 +22,7 @@ const DIFF: &str = "DocumentService/DiffDocument";
 const RESTORE: &str = "DocumentService/RestoreDocument";
 
 const MISSING: &str = "rooms/here/documents/nothing";
-/// Far beyond the room's revisions.
+/// A version number far above the room's revision.
 const NEVER: u64 = 1 << 40;
 
 fn save(name: &str, label: &str) -> CreateDocumentVersionRequest {
@@ -101,7 +101,8 @@ pub fn missing() -> Vec<Call> {
     ]
 }
 
-/// Who may read a document reads its versions, and changes none.
+/// Returns version calls without permission. Read access to a document allows reading its versions, but not changing
+/// them.
 pub fn rights(place: &Place) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let sync = SyncRights::Paths(vec![SyncPath { pattern: "*".into(), read_only: true }]);

@@ -1,4 +1,4 @@
-//! Frames of the live room with one mistake each.
+//! Invalid session frames for documents, messages, participants and subscriptions, with one mistake each.
 
 use bytes::Bytes;
 use conclave_auth::Rights;
@@ -121,7 +121,7 @@ pub fn participants(place: &Place) -> Vec<Case> {
     bad.chain(other).collect()
 }
 
-/// Asks for a subscription under number 1 unless a frame says otherwise.
+/// Returns invalid subscription frames. They use subscription id 1 unless the case specifies another.
 pub fn subscriptions(place: &Place) -> Vec<Case> {
     let subscribed = |name, subscription, subscribe, expected| {
         answers(place, name, subscribe_frame(subscription, subscribe), expected)
@@ -202,7 +202,7 @@ pub fn other_rooms(place: &Place) -> Vec<Case> {
     ]
 }
 
-/// What wants a reply needs a sequence.
+/// Returns requests that expect a reply but have no sequence number.
 pub fn unnumbered(place: &Place) -> Vec<Case> {
     let ends = |name, body| ends(place, name, vec![frame(0, body)], invalid("sequence"));
     vec![
@@ -214,7 +214,8 @@ pub fn unnumbered(place: &Place) -> Vec<Case> {
     ]
 }
 
-/// With every right but the one that is needed; the room may be read, to see that the session goes on.
+/// Returns frames sent with every permission except the needed one. Reading the room stays allowed, to check that the
+/// session continues.
 pub fn scopes(place: &Place) -> Vec<Case> {
     let lacking = |scope: &'static str, rights: Rights| {
         move |name, frame: Bytes| {

@@ -1,4 +1,4 @@
-//! Frames of queues with one mistake each.
+//! Invalid session frames for queues, with one mistake each.
 
 use conclave_auth::Rights;
 use conclave_proto::v1::client_frame::Body;
@@ -14,7 +14,7 @@ use crate::place::{Place, QUEUE};
 
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 
-/// What is refused by call is refused by frame, in the same words.
+/// Returns the invalid queue requests as frames. They must get the same errors as the unary calls.
 pub fn requests(place: &Place) -> Vec<Case> {
     let mistakes = mistakes().into_iter();
     let mut all: Vec<Case> =
@@ -29,7 +29,7 @@ pub fn requests(place: &Place) -> Vec<Case> {
     all
 }
 
-/// Nobody is given anything that asks for it wrongly.
+/// Returns invalid subscriptions to queues, which must be refused without any delivery.
 pub fn subscriptions(place: &Place) -> Vec<Case> {
     let case = |name, subscribe, expected| answers(place, name, subscribe_frame(1, subscribe), expected);
     let to = |resource: &str| Subscribe { resource: resource.into(), ..Default::default() };
@@ -52,7 +52,7 @@ pub fn subscriptions(place: &Place) -> Vec<Case> {
     all
 }
 
-/// With every right but the one that is needed.
+/// Returns frames sent with every permission except the needed one.
 pub fn scopes(place: &Place) -> Vec<Case> {
     let lacking = |scope: &'static str, name, frame| {
         let rights: Rights = without(scope);

@@ -1,5 +1,5 @@
-//! A follower that never reads: it costs the others nothing, and when it reads at last it gets everything that is kept,
-//! without a gap, and for the rest is told how much it missed.
+//! Tests a subscriber that stops reading. It must not slow down other clients. When it resumes reading, it gets all
+//! durable events without a gap, and the number of ephemeral messages that it missed.
 
 use std::time::{Duration, Instant};
 
@@ -30,20 +30,20 @@ use crate::place::{Place, make_room};
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";
 
-/// Far beyond what rings, buffers and windows on the way hold together.
+/// Number of ephemeral messages: far more than all ring buffers and flow-control windows on the path can hold.
 const EPHEMERAL: u64 = 2_000;
 const EPHEMERAL_BYTES: usize = 32 << 10;
 const POSTS: u64 = 4_000;
 const POST_BYTES: usize = 2 << 10;
 const PUSHES: u64 = 2_000;
 const WORD: &str = "what is typed while nobody looks; ";
-/// Frames of the author in flight: few enough that it is never their bytes that hold it up.
+/// Maximum number of the author's frames in flight. It is small enough that the byte limit never blocks the author.
 const WINDOW: usize = 256;
-/// Posts one after the other whose round trips are measured.
+/// Number of sequential posts whose round-trip time is measured.
 const PROBES: u64 = 200;
-/// Of the 64 MB that are sent no process may keep more than a part, in whichever buffers.
+/// Maximum memory growth of the gateway, and of the hosts, while 64 MB of messages are sent.
 const KEPT_BYTES: u64 = 32 << 20;
-/// What a round trip may take longer beside the follower; the machine has other things to do.
+/// Allowed slowdown of a round trip while the subscriber is stalled: a factor, plus a margin for a busy machine.
 const SLOWER: (u32, Duration) = (4, Duration::from_millis(20));
 
 pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
@@ -71,7 +71,7 @@ async fn never_reads(place: &Place) -> Result<()> {
     let after = author.probe().await?;
     let (factor, beside) = SLOWER;
     ensure!(after <= before * factor + beside, "a post took {after:?} beside the follower, {before:?} before");
-    // Who reads has it all, while the other one still sleeps.
+    // The active reader has received everything while the stalled subscriber still reads nothing.
     reading.await?.context("the one who reads")?;
     reader.close().await;
 
@@ -82,11 +82,11 @@ async fn never_reads(place: &Place) -> Result<()> {
     streams.catch_up(&wanted).await
 }
 
-/// Who writes while the follower sleeps.
+/// The client that writes while the subscriber is stalled.
 struct Author {
     session: Session,
     replica: Replica,
-    /// Posted so far, each with its number.
+    /// Number of messages posted so far. Each message contains its number.
     posts: u64,
 }
 
@@ -105,7 +105,7 @@ impl Author {
         numbered(self.posts, bytes)
     }
 
-    /// The median round trip.
+    /// Returns the median round-trip time of a post.
     async fn probe(&mut self) -> Result<Duration> {
         let mut took = Vec::new();
         for _ in 0..PROBES {
@@ -156,7 +156,7 @@ impl Author {
     }
 }
 
-/// A message with a number and so many bytes behind it.
+/// Builds a message that holds a number followed by `bytes` bytes of padding.
 fn numbered(number: u64, bytes: usize) -> NewMessage {
     let body = [number.to_be_bytes().to_vec(), vec![0; bytes]].concat();
     NewMessage { r#type: "number".into(), body: body.into(), ..Default::default() }
@@ -166,7 +166,8 @@ fn to(what: &str) -> Subscribe {
     Subscribe { resource: format!("{ROOM}/{what}"), ..Default::default() }
 }
 
-/// Returns with what it has heard once it listens to everything.
+/// Subscribes through a session and waits until all subscriptions are confirmed. Returns the session and the events so
+/// far.
 async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Heard)> {
     let (mut session, _) = client.attach(hello(ROOM, &[])).await?;
     let what = [(1, "messages"), (2, "documents/board"), (3, "ephemeral")];
@@ -178,7 +179,7 @@ async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Heard)> {
     Ok((session, heard))
 }
 
-/// The same by server streams, and the whole room by another one.
+/// The same subscriptions as server streams, plus a stream that watches the whole room.
 struct Streams {
     log: Streaming<Bytes>,
     document: Streaming<Bytes>,
@@ -189,7 +190,7 @@ struct Streams {
 impl Streams {
     async fn open(client: &RawClient) -> Result<Streams> {
         let mut ephemeral = client.stream(RECEIVE_EPHEMERAL, encoded(listen(ROOM, ""))).await?;
-        // From here on it listens; what is kept can be had later.
+        // Wait until the ephemeral stream is live. The durable streams can catch up later.
         ephemeral.message().await?.context("no Live")?;
         Ok(Streams {
             log: client.stream(FOLLOW, encoded(follow(ROOM, 0))).await?,
@@ -247,14 +248,14 @@ kind!(document_kind, OpenDocumentResponse, open_document_response);
 kind!(ephemeral_kind, ReceiveEphemeralResponse, receive_ephemeral_response);
 kind!(room_kind, WatchRoomResponse, watch_room_response);
 
-/// What there was to hear.
+/// Everything that was sent, and that a subscriber must account for.
 struct Wanted {
     posts: u64,
     text: String,
     ephemeral: u64,
 }
 
-/// What a follower was told.
+/// Everything that a subscriber has received.
 struct Heard {
     posts: u64,
     replica: Replica,
@@ -276,7 +277,7 @@ impl Heard {
         }
     }
 
-    /// Reads the session until it has everything, its late reply too.
+    /// Reads the session until all events and the reply to the last request have arrived.
     async fn catch_up(&mut self, session: &mut RawSession, wanted: &Wanted) -> Result<()> {
         let mut replied = false;
         while !(replied && self.has_log(wanted) && self.has_text(wanted) && self.has_ephemeral(wanted)) {
@@ -289,7 +290,7 @@ impl Heard {
         Ok(())
     }
 
-    /// Takes a frame's events, or gives back what it is else.
+    /// Records the events of a frame. Returns the body of any other kind of frame.
     fn take_frame(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
         let frame = frame.context("the stream ended")?;
         let kind = match frame.body.context("a frame of nothing")? {
@@ -345,7 +346,7 @@ impl Heard {
         clocks == wanted.text.len() as u64 && self.replica.text(ROOT) == wanted.text
     }
 
-    /// Each was heard, or counted as dropped.
+    /// Returns true if every ephemeral message was either received or counted as dropped.
     fn has_ephemeral(&self, wanted: &Wanted) -> bool {
         self.ephemeral + self.dropped == wanted.ephemeral
     }

@@ -1,4 +1,4 @@
-//! Items that no consumer can work on: they end among the dead letters, and the rest goes on.
+//! Tests items that no consumer can process: they are dead-lettered, and the other items are still delivered.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
     ]
 }
 
-/// Of one item every delivery is given back, another is rejected at once; both stand at the very front of the queue.
+/// One item is nacked at every delivery, and another is rejected at once. Both are at the front of the queue.
 async fn poison_among_good_items(place: &Place) -> Result<()> {
     const GOOD: usize = 40;
     let queue = "rooms/here/queues/poisoned";
@@ -101,7 +101,7 @@ async fn full_queue(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// A consumer that never settles anything holds its window and no more, whatever credit it claims to have.
+/// A consumer that never acks or nacks gets only as many leases as its window allows, whatever credit it claims.
 async fn one_window(place: &Place) -> Result<()> {
     let queue = "rooms/here/queues/hoarded";
     let items = vec![item("work"); 50];
@@ -129,7 +129,7 @@ async fn make(place: &Place, queue: &str, settings: QueueSettings) -> Result<()>
     Ok(())
 }
 
-/// Returns the attempt that was given back.
+/// Nacks a delivery and returns its attempt number.
 async fn give_back(session: &Session, queue: &str, delivery: &Delivery) -> Result<u32> {
     let reason = "it does not agree with me".to_owned();
     let delay = Some(Duration { seconds: 0, nanos: 50_000_000 });

@@ -1,4 +1,4 @@
-//! Participants who want to be others, and more of them than fit.
+//! Tests participants that impersonate others, and the limit of participants per room.
 
 use anyhow::{Context, Result, ensure};
 use conclave_auth::Rights;
@@ -43,7 +43,7 @@ async fn name_held(place: &Place) -> Result<()> {
     held(name).check(&other.reply(1).await?.err().context("one name for two sessions")?)?;
     let unary = place.client.attach_participant(attach(name)).await.err().context("one name for two")?;
     held(name).check(&unary)?;
-    // Another session's participant is not this one's to take out either.
+    // A session also cannot detach another session's participant.
     let path = format!("{ROOM}/participants/{name}");
     other.ask(2, Body::DetachParticipant(detach(&path, "")));
     nobody(name).check(&other.reply(2).await?.err().context("taken out")?)?;
@@ -51,7 +51,7 @@ async fn name_held(place: &Place) -> Result<()> {
     still_reached(place, name).await?;
     holder.ask(2, Body::DetachParticipant(detach(&path, "")));
     served(&mut holder, 2).await?;
-    // Free now.
+    // The name is free now.
     other.ask(3, Body::AttachParticipant(attach(name)));
     served(&mut other, 3).await
 }
@@ -87,7 +87,7 @@ async fn too_many(place: &Place) -> Result<()> {
     let list = ListParticipantsRequest { parent: room.into(), page_size: 1_000, ..Default::default() };
     let listed = place.client.list_participants(list).await?;
     ensure!(listed.participants.len() == MAX_PARTICIPANTS, "{} are there", listed.participants.len());
-    // Who is there already may still change.
+    // A participant that is already attached can still be updated.
     let renewed = AttachParticipantRequest { uid: listed.participants[0].uid.clone(), role: "first".into(), ..one(0) };
     place.client.attach_participant(renewed).await?;
     Ok(())
@@ -101,7 +101,7 @@ async fn attached(session: &mut RawSession, sequence: u64, name: &str) -> Result
     }
 }
 
-/// A message to this name finds its participant.
+/// Checks that an ephemeral message to this name still reaches its participant.
 async fn still_reached(place: &Place, name: &str) -> Result<()> {
     let request: SendEphemeralRequest = ephemeral(ROOM, message("still there?"), &[name]);
     let sent = place.client.send_ephemeral(request).await.context("the holder was harmed")?;

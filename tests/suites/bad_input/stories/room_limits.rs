@@ -1,4 +1,4 @@
-//! What a room may hold: documents, and bytes in one.
+//! Tests the limits on the number of documents in a room and on the size of a document.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Session;
@@ -12,7 +12,7 @@ use crate::expected::refused;
 use crate::place::{Place, make_room};
 use crate::updates;
 
-/// Room for what surrounds an update's content.
+/// Allowance for the encoding overhead around an update's content.
 const ENVELOPE_BYTES: usize = 64;
 
 pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
@@ -41,7 +41,7 @@ async fn too_many_documents(place: &Place) -> Result<()> {
     limit.check(&pushed.err().context("pushed into one too many")?)?;
     let open = OpenDocumentRequest { name: one_more.clone(), ..Default::default() };
     limit.check(&place.client.open_document(open).await.err().context("opened one too many")?)?;
-    // Those that are there may be edited, and where one goes another comes.
+    // Existing documents can still be edited, and deleting one makes room for a new one.
     session.push_update(push(&name(0), updates::letter(2))).await?;
     session.delete_document(delete(&name(1))).await?;
     session.push_update(push(&one_more, updates::letter(1))).await?;
@@ -62,10 +62,10 @@ async fn document_too_large(place: &Place) -> Result<()> {
     let limit = limit.telling("actual");
     let over = session.push_update(push(document, updates::binary(fit + 1, content))).await;
     limit.check(&over.err().context("no end of it")?)?;
-    // What still fits is taken.
+    // A small update that still fits is accepted.
     session.push_update(push(document, updates::letter(fit + 2))).await?;
     session.close().await;
-    // As JSON it is larger than an answer may be, which is said.
+    // The document's JSON exceeds the response size limit, and the error says so.
     let describe = DescribeDocumentRequest { name: document.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.err().context("described")?;
     ensure!(described.reason == Some(Reason::TooLarge), "{described:?}");

@@ -1,4 +1,4 @@
-//! Subscriptions of one session: their numbers and how many there may be.
+//! Tests the ids of a session's subscriptions and the limit on their count.
 
 use anyhow::{Context, Result};
 use conclave_proto::v1::client_frame::Body;
@@ -13,7 +13,7 @@ use super::{Story, hello};
 use crate::expected::{Expected, bad_name, invalid, refused};
 use crate::place::{Place, ROOM};
 
-/// Little happens here.
+/// A resource with few events.
 const PARTICIPANTS: &str = "rooms/here/participants";
 
 pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
@@ -34,7 +34,7 @@ async fn number_in_use(place: &Place) -> Result<()> {
     session.subscribe(2, 7, to("rooms/here/messages"));
     served(&mut session, 1).await?;
     refused_with(&mut session, 2, &invalid("subscription")).await?;
-    // What cannot be opened takes no number.
+    // A failed subscription does not use up its id.
     session.subscribe(3, 8, to("rooms/here/weather"));
     refused_with(&mut session, 3, &bad_name("resource")).await?;
     session.subscribe(4, 8, to(PARTICIPANTS));
@@ -55,7 +55,7 @@ async fn too_many(place: &Place) -> Result<()> {
     }
     let limit = refused(Code::ResourceExhausted, Reason::SubscriptionLimit).with("limit", MAX_SUBSCRIPTIONS);
     refused_with(&mut session, last + 1, &limit).await?;
-    // One goes, one comes.
+    // Unsubscribing frees one slot for a new subscription.
     unnumbered(&mut session, 500, Body::Unsubscribe(Unsubscribe {}));
     session.subscribe(last + 2, last + 2, to(PARTICIPANTS));
     served(&mut session, last + 2).await?;
@@ -63,7 +63,8 @@ async fn too_many(place: &Place) -> Result<()> {
     refused_with(&mut session, last + 3, &limit).await
 }
 
-/// Nothing of it harms the stream: what failed is told of the subscription, what is about nothing is passed over.
+/// Frames without a sequence number do not end the stream. A failure is reported on the subscription, and a frame for
+/// an unknown subscription is ignored.
 async fn without_a_sequence(place: &Place) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));

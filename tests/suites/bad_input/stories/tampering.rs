@@ -1,4 +1,5 @@
-//! Updates that are tampered with, build on nothing, or stand for more than they hold; and what becomes of the documents.
+//! Tests corrupted updates, updates with missing dependencies, and tiny updates that encode huge runs. The documents
+//! must stay readable.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +18,10 @@ use crate::expected::{need_sync, no_update};
 use crate::place::{Place, ROOM};
 use crate::updates;
 
-/// As many as were measured against yrs.
+/// Number of updates with missing dependencies, the same as in the measurement of yrs.
 const ORPHANS: u64 = 8_000;
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
-/// For each seed so many rounds, each with an author of its own.
+/// Number of rounds per seed. Each round has its own author.
 const ROUNDS: u64 = 25;
 const EDITS_OF_A_ROUND: u32 = 40;
 
@@ -37,7 +38,7 @@ pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
     all
 }
 
-/// None is kept for later, so none costs more than the one before.
+/// Updates with missing dependencies are refused instead of buffered, so the cost per update stays constant.
 async fn missing_parents(place: &Place) -> Result<()> {
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
@@ -54,7 +55,7 @@ async fn missing_parents(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// It is allowed: garbage collection writes such runs. It costs nobody more than its bytes.
+/// A huge run is valid, because garbage collection writes such runs. Its cost must depend only on its encoded size.
 async fn longest_run(place: &Place) -> Result<()> {
     let document = "rooms/here/documents/run";
     place.client.push_update(push(document, updates::longest_run())).await?;
@@ -64,8 +65,8 @@ async fn longest_run(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// Only the document shows that a letter holds nothing, and a push is checked by its bytes alone: it is taken, and whoever
-/// loads the document collects the element, as Yjs does.
+/// Pushes an element whose parent is a letter. Validation sees only the update's bytes, so it accepts the update.
+/// Loading the document garbage-collects the element, as Yjs does.
 async fn inside_a_letter(place: &Place) -> Result<()> {
     let document = "rooms/here/documents/inside";
     let (letter, inside) = (updates::letter(1), updates::inside_a_letter(2, 1));
@@ -80,7 +81,7 @@ async fn inside_a_letter(place: &Place) -> Result<()> {
     sound(place, document).await.map(drop)
 }
 
-/// Pushed again it changes nothing; cut short and gone on with it does not fit.
+/// Pushing a known update again changes nothing. An update that only partly overlaps known content is refused.
 async fn known_updates(place: &Place) -> Result<()> {
     let document = "rooms/here/documents/known";
     let mut replica = Replica::new(YjsClient(5));
@@ -121,7 +122,7 @@ async fn tampered(place: &Place, seed: u64) -> Result<()> {
     Ok(())
 }
 
-/// What an author writes in a round: each update tampered with, then as it was.
+/// Returns one round of an author's updates: each one first corrupted, then unchanged.
 fn edits(random: &mut Random, round: u64) -> Result<Vec<Bytes>> {
     let author = round * 10 + 100;
     let mut replica = Replica::new(YjsClient(author));
@@ -142,7 +143,7 @@ fn edits(random: &mut Random, round: u64) -> Result<Vec<Bytes>> {
     Ok(updates)
 }
 
-/// Changes a few bytes: another value, one more, one less.
+/// Changes, inserts or removes a few random bytes.
 fn mutated(update: &[u8], random: &mut Random) -> Bytes {
     let mut bytes = update.to_vec();
     for _ in 0..1 + random.below(3) {
@@ -159,7 +160,7 @@ fn mutated(update: &[u8], random: &mut Random) -> Bytes {
     bytes.into()
 }
 
-/// Choices by a seed (xorshift).
+/// A seeded random number generator (xorshift).
 struct Random(u64);
 
 impl Random {
@@ -171,7 +172,7 @@ impl Random {
     }
 }
 
-/// The two refusals that an update may meet.
+/// Checks that the error is one of the two that an update may get, and returns its reason.
 fn typed(error: &ClientError) -> Result<Reason> {
     match error.reason {
         Some(Reason::NeedSync) => need_sync().check(error)?,
@@ -180,7 +181,7 @@ fn typed(error: &ClientError) -> Result<Reason> {
     error.reason.context("no reason")
 }
 
-/// Pushes one behind the other without waiting for answers in between.
+/// Pushes all updates, pipelined, and returns their results.
 async fn push_all(
     session: &Session,
     document: &str,
@@ -194,7 +195,7 @@ async fn push_all(
     futures::future::join_all(replies).await.into_iter().map(|reply| reply.map(drop)).collect()
 }
 
-/// The document can be described and opened still, and whoever opens it holds what the host says.
+/// Checks that the document can still be described and opened, and that a reader reaches the host's state vector.
 async fn sound(place: &Place, name: &str) -> Result<(Document, Clocks)> {
     let describe = DescribeDocumentRequest { name: name.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.context("describe the document")?;
