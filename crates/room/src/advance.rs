@@ -1,9 +1,9 @@
-//! Does what is due by the applied clock.
+//! Runs the timed work that is due on the applied clock.
 //!
-//! Nothing happens by itself when time passes: the leader sees the head of the due index and proposes this. Work is
-//! bounded by the command's limit, counted in records rather than in due entries, and by the bytes of the items that it
-//! touches, so that no entry is a long one.
-//! A leader that is told of more proposes again.
+//! Time passing changes nothing by itself: the leader watches the first entry of the due index and proposes an
+//! `Advance`. To keep each log entry quick to apply, the work is bounded by the command's limit (counted in records,
+//! not in due entries) and by the bytes of the items touched. If the outcome reports more work, the leader proposes
+//! another `Advance`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -21,10 +21,11 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, request};
 
-/// Bytes of items after which one command reads or writes no more: all that an entry changes is one batch.
+/// Limit on the item bytes that one command reads or writes, because all changes of a log entry go into one write
+/// batch.
 pub(crate) const MAX_TOUCHED_BYTES: usize = 4 << 20;
 
-/// How much more one command may do. The last item that it touches may go over the bytes.
+/// Remaining work allowed for one command, in records and bytes. The last item touched may exceed the byte limit.
 pub(crate) struct Budget {
     records: usize,
     bytes: usize,
@@ -35,7 +36,7 @@ impl Budget {
         Budget { records, bytes: MAX_TOUCHED_BYTES }
     }
 
-    /// Records that it may still change; none once the bytes are spent.
+    /// Returns the number of records that the command may still change, or 0 once the byte budget is spent.
     pub fn left(&self) -> usize {
         if self.bytes == 0 { 0 } else { self.records }
     }
@@ -44,17 +45,18 @@ impl Budget {
         self.records = self.records.saturating_sub(records);
     }
 
-    /// One record, with an item of so many bytes.
+    /// Charges one record and the given item size to the budget.
     pub fn spend_item(&mut self, bytes: usize) {
         self.spend(1);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
 }
 
-/// Does the work that is due by the applied clock: ends leases, forgets sessions, requests and acks, removes deleted rooms.
+/// Runs the work that is due on the applied clock: expires leases, sessions, request ids and acks, and purges deleted
+/// rooms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advance {
-    /// Most records it changes; at least one due entry is handled.
+    /// Maximum number of records to change. At least one due entry is always handled.
     pub limit: u32,
 }
 
@@ -81,12 +83,12 @@ impl Apply for Advance {
     }
 }
 
-/// What one `Advance` changes of a room is one revision of it.
+/// Revision assigned to each room: all changes that one `Advance` makes to a room share one revision.
 #[derive(Default)]
 struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
-    /// The revision that a change of the room belongs to. It counts once [`Self::use_up`] is called.
+    /// Returns the revision for a change to the room. The revision is only allocated when [`Self::use_up`] is called.
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),
@@ -120,7 +122,7 @@ fn handle(
         Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
-            // The room is being deleted; its records go without being looked at again.
+            // The room is being deleted, so only drop the timer. The purge removes the room's records.
             budget.spend(1);
             state.unschedule(deadline, &due);
             Ok(())

@@ -1,11 +1,12 @@
-//! How log entries run.
+//! Applies log entries to the state of a shard.
 //!
-//! An entry sets the clock (`max` of itself and the leader's stamp) and the rules that it is applied by, then runs its commands one after the other, each
-//! as a transaction of one operation over the shard's `State`: the first refusal rolls it back and is the outcome.
-//! What a command's origin asks for beside that (a session's order, a request's memory) is kept even then.
+//! An entry first advances the clock to the leader's time stamp (never backwards) and sets the feature level. Its
+//! commands then run in order, each as a transaction of one operation over the shard's `State`. A refusal rolls the
+//! transaction back and becomes the command's outcome. Deduplication state (a session's sequence, a request's stored
+//! result) is updated even after a refusal.
 //!
-//! Nothing is written here. The caller takes the writes of a [`Batch`] into its own, together with the applied position,
-//! so that a crash shows either all of it or nothing.
+//! This module writes nothing to storage. The caller commits the writes of a [`Batch`] atomically with the applied
+//! position, so a crash keeps either all of them or none.
 
 use bytes::Bytes;
 use conclave_types::{GroupId, Timestamp};
@@ -19,15 +20,16 @@ use crate::{Applied, Command, Operation, Origin, Outcome, Stamp, TableError, Tab
 /// Keys and their new values (`None` deletes), in key order, each key once.
 pub type Writes = Vec<(Vec<u8>, Option<Bytes>)>;
 
-/// Entries of one shard that are written together: each sees what the earlier ones did.
+/// Log entries of one shard whose changes are written together. Each entry sees the changes of the earlier entries.
 ///
-/// After an error the batch is void, and so is the replica: it cannot go on without diverging.
+/// After an error the batch must be discarded and the replica must stop, because continuing would make the replica
+/// diverge.
 pub struct Batch<'a> {
     state: State<'a>,
 }
 
 impl<'a> Batch<'a> {
-    /// Begins a batch over the stored state, going on with what the batch before it left. Fails if the state was written by
+    /// Begins a batch over the stored state, reusing the cache of the previous batch. Fails if the state was written by
     /// a newer version.
     pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
         Ok(Batch { state: State::new(group, reads, warm)? })
@@ -38,7 +40,8 @@ impl<'a> Batch<'a> {
         self.run(stamp.into(), commands, true)
     }
 
-    /// As [`Self::apply`], where nobody waits for the outcomes: leases then say nothing of what is delivered.
+    /// Like [`Self::apply`], for entries whose outcomes no client is waiting for. Lease outcomes may then omit the
+    /// delivered items.
     pub fn follow(&mut self, stamp: impl Into<Stamp>, commands: Vec<Command>) -> Result<Applied, TableError> {
         self.run(stamp.into(), commands, false)
     }
@@ -52,13 +55,13 @@ impl<'a> Batch<'a> {
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })
     }
 
-    /// What to write, all at once, and what the next batch goes on with once it is written.
+    /// Returns the writes to commit atomically, and the cache that the next batch may reuse after that commit.
     pub fn finish(self) -> (Writes, Warm) {
         self.state.finish()
     }
 }
 
-/// Applies one entry that is written by itself.
+/// Applies a single entry in a batch of its own.
 pub fn apply(
     group: GroupId,
     stamp: impl Into<Stamp>,
@@ -70,8 +73,8 @@ pub fn apply(
     Ok((applied, batch.finish().0))
 }
 
-/// When the shard next needs an `Advance`, on the applied clock; none when nothing waits for time. An `Advance` that
-/// comes early does nothing.
+/// Returns the applied-clock time at which the shard next needs an `Advance`, or `None` if no timer is pending. An
+/// early `Advance` does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
     let from = keys.due_from(ShardHeader::load(reads, &keys)?.due_from);
@@ -79,7 +82,7 @@ pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timest
     head.map(|(key, _)| keys.parse_due(&key).map(|(deadline, _)| deadline)).transpose()
 }
 
-/// Whether writes change what [`next_due`] reads.
+/// True if the writes touch the due index, which [`next_due`] reads.
 pub fn change_due(group: GroupId, writes: &Writes) -> bool {
     let keys = Keys::new(group);
     let (from, end) = (keys.due_from(Timestamp(0)), keys.due_end());
@@ -97,7 +100,7 @@ fn run_all(state: &mut State<'_>, commands: Vec<Command>, outcomes: &mut Vec<Out
             }
             sends.end(state)?;
         } else if matches!(command.operation, Operation::SendRun(_)) {
-            // The first of its session, or one of them may be refused.
+            // Apply the sends one by one: the session has no record yet, or one of the sends may be refused.
             run_all(state, command.into_frames(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);

@@ -1,6 +1,6 @@
-//! Records that many commands of one entry touch, decoded once and written once.
+//! Caches decoded records, so a record that many commands touch is decoded once and written once.
 //!
-//! Takes part in savepoints like the overlay: a rollback restores what each record was.
+//! Like the overlay, the cache supports savepoints: a rollback restores the previous value of each record.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -9,18 +9,18 @@ use crate::TableError;
 
 pub(crate) struct Cache<K, V> {
     slots: BTreeMap<K, Slot<V>>,
-    /// Records set since the savepoint, as they were before.
+    /// Previous values of the records set since the savepoint.
     journal: Vec<(K, Option<Slot<V>>)>,
-    /// Whether what is set now can be undone.
+    /// True while a savepoint is open, so that changes can be rolled back.
     is_journaled: bool,
-    /// Keys that were set, or found to have no record, since that was last looked at; some more than once. A cache holds
-    /// many more records than a batch touches.
+    /// Keys that were set or found missing since this list was last drained, possibly with duplicates. The list avoids
+    /// scanning the cache, which holds many more records than a batch touches.
     touched: Vec<K>,
 }
 
 #[derive(Clone)]
 struct Slot<V> {
-    /// None when there is no such record.
+    /// `None` if the record does not exist.
     value: Option<V>,
     is_dirty: bool,
 }
@@ -31,16 +31,16 @@ impl<K, V> Default for Cache<K, V> {
     }
 }
 
-/// What all caches do alike, whatever they hold.
+/// Operations common to all caches, independent of key and value type.
 pub(crate) trait Undo {
     fn savepoint(&mut self);
 
-    /// What was set stays, and what follows does until the next savepoint.
+    /// Releases the savepoint. Changes so far, and changes until the next savepoint, cannot be rolled back.
     fn keep(&mut self);
 
     fn rollback(&mut self);
 
-    /// Forgets all records. Only after [`Cache::clean`].
+    /// Drops all cached records. Must only be called after [`Cache::clean`].
     fn clear(&mut self);
 
     fn len(&self) -> usize;
@@ -80,7 +80,7 @@ impl<K: Ord + Clone, V: Clone> Undo for Cache<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Cache<K, V> {
-    /// The record, loaded on first use.
+    /// Returns the record, loading it on first use.
     pub fn get(
         &mut self,
         key: &K,
@@ -96,18 +96,18 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         Ok(self.peek(key))
     }
 
-    /// A record that was read or set before.
+    /// Returns the record only if it is already cached.
     pub fn peek(&self, key: &K) -> Option<&V> {
         self.slots.get(key).and_then(|slot| slot.value.as_ref())
     }
 
-    /// The record with this key, or the last one before it, as far as it was read or set.
+    /// Returns the cached record with this key, or else the closest cached record with a lower key.
     pub fn at_or_before(&self, key: &K) -> Option<(&K, &V)> {
         let (key, slot) = self.slots.range(..=key).next_back()?;
         Some((key, slot.value.as_ref()?))
     }
 
-    /// Keys of a range that have a record, as far as it was read or set.
+    /// Returns the keys of the cached records in a range.
     pub fn keys_in(&self, range: impl RangeBounds<K>) -> impl Iterator<Item = &K> {
         self.slots.range(range).filter(|(_, slot)| slot.value.is_some()).map(|(key, _)| key)
     }
@@ -117,7 +117,7 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         self.set_slot(key, Slot { value, is_dirty: true });
     }
 
-    /// Follows a record that is written elsewhere at the same time.
+    /// Updates the cached copy of a record without marking it dirty, because the caller writes the record separately.
     pub fn follow(&mut self, key: K, value: Option<V>) {
         self.set_slot(key, Slot { value, is_dirty: false });
     }
@@ -132,7 +132,7 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// Hands every changed record out to be written, by key, and keeps them all, unchanged from now on.
+    /// Passes every dirty record to `write`, in key order, and marks the record clean. All records stay cached.
     pub fn clean(&mut self, mut write: impl FnMut(&K, Option<&V>)) {
         self.journal.clear();
         self.touched.sort_unstable();
@@ -146,8 +146,8 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// For a cache that only follows, once nothing is undone any more: forgets what was found not to exist, or exists no
-    /// more.
+    /// Evicts the cache entries of missing or deleted records. Only for a cache without dirty records, when no rollback
+    /// is possible any more.
     pub fn forget_missing(&mut self) {
         for key in self.touched.drain(..) {
             if self.slots.get(&key).is_some_and(|slot| slot.value.is_none()) {

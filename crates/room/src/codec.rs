@@ -1,8 +1,8 @@
-//! How values are written: a version byte, then fields in a fixed order.
+//! Encodes stored values: a version byte, then fields in a fixed order.
 //!
-//! Integers are LEB128 varints, byte strings carry their length before them. Hand-written, because stored bytes must
-//! stay what they are whatever a library's next version does; the golden tests beside each record hold them fast.
-//! A version or a tag that this build does not know stops the replica: skipping it would let replicas diverge.
+//! Integers are LEB128 varints, and byte strings have a length prefix. The codec is written by hand, so that a library
+//! upgrade cannot change the stored bytes. Golden tests next to each record check the encoding. A version or tag
+//! unknown to this build stops the replica, because skipping it would let replicas diverge.
 
 use std::ops::Range;
 use std::str::FromStr;
@@ -14,19 +14,19 @@ use conclave_types::{
 
 use crate::TableError;
 
-/// A stored value that cannot be right. The replica stops rather than guess.
+/// Returns the error for a corrupt stored value. The error stops the replica.
 pub(crate) fn damaged(what: &str, why: &str) -> TableError {
     TableError(format!("stored {what} is damaged or from a newer version: {why}"))
 }
 
-/// Bytes of a varint.
+/// Returns the size of a value encoded as a varint.
 pub(crate) fn varint_bytes(value: u64) -> usize {
     (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
 }
 
-/// A value kept in the tables.
+/// A value that is stored in the shard's key-value tables.
 pub(crate) trait Record: Sized {
-    /// Names the record in errors.
+    /// Name of the record type in error messages.
     const NAME: &'static str;
     const VERSION: u8 = 1;
 
@@ -34,7 +34,8 @@ pub(crate) trait Record: Sized {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError>;
 
-    /// What [`Self::write`] needs, about: enough for most, so that few grow. Where it is exact, memory goes on as it is.
+    /// Estimates the bytes that [`Self::write`] produces, so the buffer rarely has to grow. If the estimate is exact,
+    /// the buffer is passed on as it is.
     fn expected_bytes(&self) -> usize {
         64
     }
@@ -88,7 +89,7 @@ impl Writer {
         self.varint(revision.0);
     }
 
-    /// 0 for none; a time is written one higher.
+    /// Writes 0 for `None`, and otherwise the time plus one.
     pub fn optional_time(&mut self, time: Option<Timestamp>) {
         self.varint(time.map_or(0, |time| time.0.saturating_add(1)));
     }
@@ -98,7 +99,7 @@ impl Writer {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// What `content` writes, at most 127 bytes, with its length before it. Returns where it lies.
+    /// Writes the output of `content`, at most 127 bytes, with a length prefix. Returns the byte range of the content.
     pub fn short(
         &mut self,
         content: impl FnOnce(&mut Writer) -> Result<(), TableError>,
@@ -116,17 +117,17 @@ impl Writer {
         self.bytes.len()
     }
 
-    /// What was written there.
+    /// Returns the bytes already written in the given range.
     pub fn written(&self, at: &Range<usize>) -> &[u8] {
         &self.bytes[at.clone()]
     }
 
-    /// Empty for nobody; a name never is.
+    /// Writes the name, or an empty string for `None`. A valid name is never empty.
     pub fn optional_participant(&mut self, participant: Option<&ParticipantName>) {
         self.bytes(participant.map_or(&[], |name| name.as_bytes()));
     }
 
-    /// Empty for none.
+    /// Writes the session id, or an empty byte string for `None`.
     pub fn optional_session(&mut self, session: Option<SessionId>) {
         match session {
             Some(session) => self.bytes(&session.0),
@@ -134,7 +135,7 @@ impl Writer {
         }
     }
 
-    /// Bytes without their length; only as the last field.
+    /// Writes bytes without a length prefix. Only valid for the last field of a record.
     pub fn rest(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
@@ -151,7 +152,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Reads bytes that stand inside another record and have no version of their own.
+    /// Creates a reader for bytes that are embedded in another record and have no version byte.
     pub fn inner(bytes: Bytes, what: &'static str) -> Self {
         Reader { bytes, at: 0, what }
     }
@@ -223,7 +224,7 @@ impl Reader {
         }
     }
 
-    /// A name that must be there, parsed where it lies.
+    /// Reads a required name and parses it without copying the bytes first.
     fn name<N: FromStr>(&mut self, what: &str) -> Result<N, TableError> {
         let bytes = self.bytes()?;
         let text = std::str::from_utf8(&bytes).map_err(|_| self.damaged("text is not UTF-8"))?;
@@ -238,7 +239,7 @@ impl Reader {
         self.name("queue name")
     }
 
-    /// Empty for none.
+    /// Reads a queue name, or `None` if the stored string is empty.
     pub fn optional_queue_name(&mut self) -> Result<Option<QueueName>, TableError> {
         let name = self.text()?;
         let parsed = (!name.is_empty()).then(|| name.parse()).transpose();

@@ -1,7 +1,7 @@
-//! Commands: what is proposed, replicated and applied.
+//! Defines commands, the units of change that are proposed, replicated and applied.
 //!
-//! A log entry holds a leader's time stamp and a list of commands. Every command is a transaction of its own with one
-//! operation: it either takes effect as a whole, or is refused and leaves no trace but the outcome.
+//! A log entry holds a leader's time stamp and a list of commands. Every command is a separate transaction with one
+//! operation: the command either takes full effect, or is refused and produces only an outcome.
 
 use bytes::Bytes;
 use conclave_types::limits::{DEFAULT_MAX_LOG_BYTES, DEFAULT_MAX_MESSAGES};
@@ -19,7 +19,7 @@ pub struct Command {
 }
 
 impl Command {
-    /// How many outcomes it has: one, or one for each frame of a run.
+    /// Returns the number of outcomes of the command: one for each frame of a `SendRun`, and otherwise one.
     pub fn outcomes(&self) -> usize {
         match &self.operation {
             Operation::SendRun(SendRun { items, .. }) => items.len(),
@@ -27,13 +27,14 @@ impl Command {
         }
     }
 
-    /// Takes in the next frame of its session if both send one plain item to the same queue; else gives it back.
+    /// Merges the session's next frame into this command if both send single items without options to the same queue.
+    /// Returns `next` if it cannot be merged.
     pub fn join(&mut self, next: Command) -> Option<Command> {
         let (Origin::Session(frame), Origin::Session(next_frame)) = (&mut self.origin, &next.origin) else {
             return Some(next);
         };
         let follows = frame.sequence.0.checked_add(self.operation.plain_sends() as u64) == Some(next_frame.sequence.0)
-            // All of a run are said to come with what the last acknowledges: no reply of the run itself.
+            // All merged frames use the last frame's `acknowledged`, so that value must not cover a merged frame.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
             && next_frame.session == frame.session
             && next_frame.room == frame.room
@@ -55,7 +56,7 @@ impl Command {
         None
     }
 
-    /// The commands that it stands for, one for each outcome.
+    /// Splits a merged command into the original commands, one for each outcome.
     pub fn into_frames(self) -> Vec<Command> {
         let Command { origin, operation: Operation::SendRun(SendRun { room, queue, create, sender, items }) } = self
         else {
@@ -76,32 +77,33 @@ impl Command {
     }
 }
 
-/// What a leader says of an entry as a whole.
+/// Time and feature level that the leader assigns to a whole log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub time: Timestamp,
-    /// The rules that the entry is applied by, on every replica and whenever it is: those that all hosts knew when it was
-    /// proposed.
+    /// Feature level at which every replica applies the entry, also on replay. All hosts supported this level when the
+    /// entry was proposed.
     pub level: FeatureLevel,
 }
 
-/// By the first rules.
+/// Creates a stamp at the first feature level.
 impl From<Timestamp> for Stamp {
     fn from(time: Timestamp) -> Self {
         Stamp { time, level: FeatureLevel::FIRST }
     }
 }
 
-/// Who proposed a command, which decides how a repetition of it is recognised.
+/// Source of a command, which determines how a retry of the command is detected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// The host itself: timers and dispatch. Never repeated blindly.
+    /// Proposed by the host itself, for timers and dispatch. The host never retries such a command blindly.
     Host,
-    /// A unary call without a request id: cannot be repeated safely.
+    /// A unary call without a request id, which cannot be retried safely.
     Call { participant: ParticipantName },
-    /// A unary call with a request id: the first outcome is kept for 10 minutes per (project, participant, id).
+    /// A unary call with a request id. The first outcome is stored for retries for 10 minutes, keyed by (project,
+    /// participant, id).
     Request { project: ProjectId, participant: ParticipantName, request_id: Bytes },
-    /// A durable frame of a session: applied once, in order, outcome kept until acknowledged.
+    /// A durable frame of a session, applied once and in order. The outcome is stored until the client acknowledges it.
     Session(SessionFrame),
 }
 
@@ -112,12 +114,13 @@ pub struct SessionFrame {
     pub attachment: AttachmentNumber,
     pub owner: ParticipantName,
     pub sequence: Sequence,
-    /// The client holds every durable reply up to here.
+    /// The client has received every durable reply up to this sequence number.
     pub acknowledged: Sequence,
 }
 
 impl Operation {
-    /// Frames that it stands for, if each sends one item that asks for nothing; else 0.
+    /// Returns the number of frames that this operation represents if each sends one item without options, and
+    /// otherwise 0.
     fn plain_sends(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
@@ -128,7 +131,8 @@ impl Operation {
         }
     }
 
-    /// Whether `next` sends one plain item where this one sends plain items, and as the same.
+    /// True if this operation and `next` send single items without options, with the same room, queue, `create` flag
+    /// and sender.
     fn sends_as(&self, next: &Operation) -> bool {
         let (
             Operation::SendItems(SendItems { room, queue, create, sender, .. })
@@ -142,22 +146,22 @@ impl Operation {
     }
 }
 
-/// The receive call that took a lease, so that the same call sent again gets the same deliveries.
+/// Identifies the receive call that took a lease, so that a retry of the call gets the same deliveries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Receiver {
-    /// A unary call without a request id: cannot be sent again.
+    /// A unary call without a request id, which cannot be retried.
     Unnamed,
     /// A receive frame of a session.
     Session { session: SessionId, sequence: Sequence },
     /// A unary call with a request id.
     Request { participant: ParticipantName, request_id: Bytes },
-    /// A participant that consumes under the name of its consumer, whatever its stream.
+    /// A participant that receives under a consumer name, on any of its streams.
     Consumer { participant: ParticipantName },
 }
 
 impl Receiver {
-    /// Returns whether this consumer of the participant holds what the receiver leased, and gets it again on its next
-    /// stream.
+    /// True if this receiver's leases belong to the given participant and consumer, whose next stream gets those
+    /// deliveries again.
     pub(crate) fn belongs_to(&self, by: &ParticipantName, consumer: &str) -> bool {
         match self {
             Receiver::Consumer { participant } => participant == by,
@@ -168,34 +172,35 @@ impl Receiver {
     }
 }
 
-/// What an item asks for beside being delivered.
+/// Delivery options of an item.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ItemOptions {
-    /// 0 to 9, the highest first.
+    /// Priority from 0 to 9. Higher priorities are delivered first.
     pub priority: u8,
     pub not_before: NotBefore,
-    /// It lives so long, delivered or not.
+    /// Time to live, after which the item expires whether or not it was delivered.
     pub ttl_ms: Option<u64>,
-    /// Items of a group are delivered one after the other.
+    /// Items with the same group are delivered one at a time, in order.
     pub group: Option<Bytes>,
-    /// Known by it, a second send of the same is recognised.
+    /// Deduplication id: a second send with the same id is detected as a duplicate.
     pub message_id: Option<Bytes>,
 }
 
-/// The earliest moment of an item's first delivery.
+/// Earliest time of an item's first delivery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum NotBefore {
     #[default]
     Now,
-    /// So many milliseconds after the send.
+    /// The given number of milliseconds after the send.
     After(u64),
     At(Timestamp),
 }
 
-/// Event of a consumer's stream of deliveries.
+/// Lifecycle event of a consumer's delivery stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamEvent {
-    /// A client started a stream under the consumer's name. Deliveries of a disconnected client have failed.
+    /// A client started a stream under the consumer's name. Deliveries held by a disconnected earlier client now count
+    /// as failed.
     Started,
     /// The same client resumed its stream on another connection.
     Resumed,
@@ -203,19 +208,19 @@ pub enum StreamEvent {
     Disconnected,
 }
 
-/// Whether a queue is made or changed.
+/// Selects between creating a queue and updating an existing queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Configure {
     Create,
     Update,
 }
 
-/// How much of a room's log is kept. What exceeds any of these goes, oldest first, in steps.
+/// Retention limits of a room's message log. Messages over any limit are deleted incrementally, oldest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageRetention {
     pub max_messages: u64,
     pub max_bytes: u64,
-    /// None: whatever their age.
+    /// Maximum age of a message, or `None` for no age limit.
     pub max_age_ms: Option<u64>,
 }
 

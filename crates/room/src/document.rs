@@ -1,15 +1,16 @@
-//! Documents: numbered when they are made, found by path, changed by updates that were checked before they were proposed.
+//! Stores documents. A document gets a number at creation, is looked up by path, and is changed by updates that the
+//! leader validated before proposing them.
 //!
 //! ```text
 //! create, or a push with create → open ⇄ push, rename → delete → (clocks removed in steps) → gone
 //! ```
 //!
-//! An update is bytes that nobody opens here. All that decides whether it may be appended are the clocks that came with
-//! it: they must begin where the document's end. Invariant: of each client a document holds the clocks from 0 up to its
-//! clock key, without gaps, and everything these build on.
+//! The state machine never parses an update. Only the Yjs clocks proposed with an update decide whether it may be
+//! appended: they must begin where the document's clocks end. Invariant: for each Yjs client, a document contains all
+//! clocks from 0 up to the stored clock without gaps, and everything those depend on.
 //!
-//! What replicas must agree on is small: a header, a path and one clock a client. The updates themselves go to the
-//! replica's own keys ([`crate::local`]), where each replica compacts them when it likes.
+//! The state that replicas must agree on is small: a header, a path and one clock per client. The updates are stored
+//! under replica-local keys ([`crate::local`]), which each replica compacts on its own schedule.
 
 pub(crate) mod changes;
 pub(crate) mod create;
@@ -37,7 +38,7 @@ pub(crate) struct DocumentHeader {
     pub create_revision: Revision,
     /// The revision of the last update or renaming.
     pub revision: Revision,
-    /// Updates pushed so far, and their bytes together.
+    /// Number of updates pushed so far. `bytes` is their total size.
     pub updates: u64,
     pub bytes: u64,
 }
@@ -81,7 +82,7 @@ impl Record for DocumentNumber {
     }
 }
 
-/// The clock up to which a document holds one client's updates.
+/// The Yjs clock up to which a document contains one client's updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DocumentClock(pub u64);
 
@@ -97,17 +98,17 @@ impl Record for DocumentClock {
     }
 }
 
-/// A document that a command works on. Changes count once [`Document::store`] is called.
+/// A document loaded for modification by a command. Changes take effect when [`Document::store`] is called.
 pub(crate) struct Document {
     pub room: RoomUid,
     pub number: DocumentNumber,
     pub header: DocumentHeader,
-    /// This command makes the document.
+    /// True if the current command creates the document.
     pub is_new: bool,
 }
 
 impl Document {
-    /// Finds a document of an active room, or refuses.
+    /// Loads a document of an active room. Refuses the command if the room or the document does not exist.
     pub fn find(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Document, ApplyError> {
         if state.active_room(room)?.is_none() {
             return Err(Refusal::RoomNotFound.into());
@@ -116,7 +117,7 @@ impl Document {
         Ok(Document { room, number, header: state.document(room, number)?, is_new: false })
     }
 
-    /// Finds a document, or begins a new one at that path.
+    /// Loads the document at a path, or prepares a new document if the path is unused.
     pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Document, ApplyError> {
         match Document::find(state, room, path) {
             Err(ApplyError::Refused(Refusal::DocumentNotFound)) => {}
@@ -139,7 +140,7 @@ impl Document {
         Ok(Document { room, number, header, is_new: true })
     }
 
-    /// Records the changes as one revision of the room. One that makes the document is told of here.
+    /// Stores the changes as one new revision of the room. For a new document, also emits the creation event.
     pub fn store(mut self, state: &mut State<'_>) -> Result<Revision, TableError> {
         let revision = state.next_revision(self.room)?;
         self.header.revision = revision;

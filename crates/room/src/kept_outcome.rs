@@ -1,6 +1,6 @@
-//! How an outcome that is kept for repetition is written: by a session's sequence, or by a request id.
+//! Encodes the outcomes that are stored for retries, keyed by session sequence number or by request id.
 //!
-//! Codes, ids and revisions, at most 64 bytes; never a body.
+//! A stored outcome has only codes, ids and revisions, at most 64 bytes. It never contains an item body.
 
 use bytes::Bytes;
 use conclave_types::limits::MAX_BATCH_ITEMS;
@@ -29,7 +29,8 @@ const VERSION_CREATED: u8 = 17;
 const VERSION_DELETED: u8 = 18;
 const QUEUE_DELETED: u8 = 19;
 
-/// Encodes an outcome that can be kept: any but those that are made anew each time (leases, attachments, timers).
+/// Encodes an outcome for storage. Fails for outcomes that are recomputed on each retry: leases, attachments and
+/// timers.
 pub(crate) fn encode(outcome: &Outcome) -> Result<Bytes, TableError> {
     let mut writer = Writer::default();
     write(outcome, &mut writer)?;
@@ -159,7 +160,7 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
     Ok(outcome)
 }
 
-/// Ascending indices below 128 as bits, lowest first.
+/// Writes indices below 128 as a bitmap, lowest index first.
 fn write_indices(writer: &mut Writer, indices: &[u32]) {
     let mut bits = [0u8; MAX_BATCH_ITEMS.div_ceil(8)];
     for index in indices {
@@ -177,7 +178,7 @@ fn read_indices(reader: &mut Reader) -> Result<Vec<u32>, TableError> {
     Ok((0..bits.len() as u32 * 8).filter(is_set).collect())
 }
 
-/// How many, then four in a byte.
+/// Writes the number of codes, then the 2-bit codes packed four per byte.
 fn write_codes(writer: &mut Writer, codes: Vec<u8>) {
     writer.varint(codes.len() as u64);
     for four in codes.chunks(4) {
@@ -290,7 +291,7 @@ mod tests {
 
     use super::*;
 
-    /// Design 5: an outcome that is kept is at most this long.
+    /// Maximum encoded size of an outcome that is stored for retries.
     const MAX_KEPT_BYTES: usize = 64;
 
     fn outcome() -> impl Strategy<Value = Outcome> {

@@ -1,34 +1,34 @@
-//! The key space of one shard's state.
+//! Defines the key layout of one shard's state.
 //!
 //! ```text
-//! group:u16 0x00 …                                           the Raft façade's own
+//! group:u16 0x00 …                                           reserved for the Raft layer
 //! group:u16 0x01 slot:u16 esc(project) esc(room)             room directory → room number
 //! group:u16 0x02 slot:u16 room:u64 tag:u8 …                  data of one room → by tag
 //! group:u16 0x03 deadline:u64 slot:u16 room:u64 kind:u8 id…  due index → empty
 //! group:u16 0x04                                             shard header
-//! group:u16 0x05 esc(project) esc(participant) esc(id)       request ids → kept outcome
-//! group:u16 0x06 slot:u16 room:u64 document:u32 kind:u8 …    a document in this replica's own form → by kind
+//! group:u16 0x05 esc(project) esc(participant) esc(id)       request id → outcome stored for retries
+//! group:u16 0x06 slot:u16 room:u64 document:u32 kind:u8 …    replica-local document data → by kind
 //! group:u16 0x07 slot:u16 esc(project) esc(room) esc(path) number:u64
-//!                                                            a document that left this path → its clients
-//! group:u16 0x08 slot:u16 esc(project) esc(room) number:u64  a document that left a path → when, and which path
-//! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of those
+//!                                                            former document of this path → its Yjs clients
+//! group:u16 0x08 slot:u16 esc(project) esc(room) number:u64  former document → time of removal, and path
+//! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
 //! ```
 //!
-//! What follows a room's tag, and the kind of a document's own form:
+//! Tags of room data and kinds of replica-local document data, each with the rest of its key:
 //!
 //! ```text
 //! 00  room header                              30  queue header        queue:u32
 //! 01  room labels                              31  item                queue:u32 item:u64
 //! 10  session             id                   32  ready item          queue:u32 priority:u8 item:u64
-//! 14  kept outcomes       id sequence:u64      33  delayed until       queue:u32 item:u64
+//! 14  stored outcomes     id sequence:u64      33  delayed until       queue:u32 item:u64
 //! 20  document header     document:u32         34  in-flight item      queue:u32 item:u64
 //! 21  document version    document:u32 revision:u64
 //! 23  document clock      document:u32 client:u64
 //! 25  document directory  esc(path)            35  delayed item        queue:u32 due:u64 item:u64
-//! 26  document change     revision:u64         36  sent message        queue:u32 esc(message id)
-//! 27  document changes                         37  message to forget   queue:u32 time:u64 esc(message id)
-//! 28  dropped document    document:u32         38  end of a life       queue:u32 time:u64 item:u64
-//!                                              39  item behind others  queue:u32 esc(group) item:u64
+//! 26  document change     revision:u64         36  message id          queue:u32 esc(message id)
+//! 27  document changes                         37  message id expiry   queue:u32 time:u64 esc(message id)
+//! 28  dropped document    document:u32         38  item expiry         queue:u32 time:u64 item:u64
+//!                                              39  waiting in group    queue:u32 esc(group) item:u64
 //! 40  message log                              3a  group of items      queue:u32 esc(group)
 //! 41  message             revision:u64         3b  acked items         queue:u32 block:u64
 //!                                              3c  queue directory     esc(queue)
@@ -37,19 +37,19 @@
 //!                                              3f  bodies of a pack    queue:u32 item:u64
 //!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
-//! kind 3  past chunk  upto:u64 index:u32
+//! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
 //!
-//! Class 06 means the same on every replica without being the same bytes: each replica compacts when it likes. So
-//! applying an entry only puts updates there and never reads or deletes; [`crate::local`] does the rest.
+//! Class 06 holds the same documents on every replica but not the same bytes, because each replica compacts on its own
+//! schedule. So applying an entry only writes updates there and never reads or deletes; [`crate::local`] does the rest.
 //!
-//! Fixed fields are big-endian, so byte order is number order. The group leads, so a snapshot or a destroy is one
-//! range; the slot comes next, so that a split moves contiguous ranges. Text comes last and escaped (`00` becomes
-//! `00 FF`, the end is `00 00`), so that one name is never a prefix of another's key.
+//! Fixed-size fields are big-endian, so byte order equals numeric order. The Raft group comes first, so a snapshot or
+//! the removal of a replica covers one key range. The slot comes next, so a shard split moves contiguous ranges. Text
+//! comes last and is escaped (`00` becomes `00 FF`, the terminator is `00 00`), so the key of one name is never a
+//! prefix of another name's key.
 //!
-//! One due index for everything that waits for time, instead of one for each feature: the leader's timer then looks at
-//! one head. Queues are keyed by a number given at their creation rather than by name, so that the keys of items are
-//! short and fixed.
+//! All timers share one due index, so the leader only has to watch the first entry of one index. Queues are keyed by a
+//! number assigned at creation instead of by name, so item keys are short and have a fixed size.
 
 mod documents;
 mod due;
@@ -79,8 +79,8 @@ const CLASS_LOCAL: u8 = 0x06;
 const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
 
-/// What a room's key holds. The numbers are stored: a retired one stays listed, so that its bytes are never reused.
-/// Kept for features to come: 02 change index, 22 and 24 documents, 42 messages, 50–52 key-value, 60 participants.
+/// Record type of a key within a room. The numbers are stored, so a retired number stays listed and is never reused.
+/// Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 50–52 key-value, 60 participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Tag {
@@ -115,7 +115,7 @@ pub(crate) enum Tag {
     Message = 0x41,
 }
 
-/// Makes the keys of one group.
+/// Builds the storage keys of one Raft group.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keys {
     group: GroupId,
@@ -147,7 +147,7 @@ impl Keys {
         key
     }
 
-    /// Where the rooms of a project in a slot begin.
+    /// Returns the key prefix of a project's rooms in one slot of the room directory.
     pub fn directory_project(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
         let mut key = self.directory_slot(slot);
         escape(project.as_bytes(), &mut key);
@@ -189,7 +189,7 @@ impl Keys {
         self.room(room, Tag::Labels, 0)
     }
 
-    /// All of a room but its header.
+    /// Returns the key range of all data of a room except its header.
     pub fn room_data(&self, room: RoomUid) -> Range<Vec<u8>> {
         let mut end = self.room(room, Tag::Header, 1);
         end.pop();
@@ -203,7 +203,7 @@ impl Keys {
         key
     }
 
-    /// The outcomes of one entry, by the first sequence among them.
+    /// Returns the key of a session's stored outcomes from one log entry. `first` is their lowest sequence number.
     pub fn kept_outcomes(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
         let mut key = self.room(room, Tag::KeptOutcomes, 24);
         key.extend_from_slice(&session.0);
@@ -211,7 +211,7 @@ impl Keys {
         key
     }
 
-    /// Every key of a tag.
+    /// Returns the range of all keys of a room that have the given tag.
     fn all_of(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
         let from = self.room(room, tag, 0);
         let mut to = from.clone();
@@ -221,7 +221,7 @@ impl Keys {
         from..to
     }
 
-    /// The tag and what follows it, of a key in [`Self::room_data`].
+    /// Splits a key in [`Self::room_data`] into its tag and the bytes after the tag.
     pub fn parse_room_data<'k>(&self, key: &'k [u8]) -> Result<(u8, &'k [u8]), TableError> {
         match self.strip(key, CLASS_ROOM) {
             Some(rest) if rest.len() > 10 => Ok((rest[10], &rest[11..])),
@@ -229,7 +229,7 @@ impl Keys {
         }
     }
 
-    /// What identifies a request inside its shard.
+    /// Returns the bytes that identify a request within its shard.
     pub fn request_id(project: &ProjectId, participant: &ParticipantName, request_id: &[u8]) -> Vec<u8> {
         let mut id = Vec::with_capacity(project.as_bytes().len() + participant.as_bytes().len() + request_id.len() + 6);
         escape(project.as_bytes(), &mut id);
@@ -249,7 +249,7 @@ impl Keys {
     }
 }
 
-/// The first key that can follow another: right also behind the last revision there can be.
+/// Returns the smallest key greater than `key`. Unlike incrementing a revision in the key, this cannot overflow.
 pub(crate) fn behind(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
@@ -275,7 +275,7 @@ fn escape(bytes: &[u8], key: &mut Vec<u8>) {
     key.extend_from_slice(&[0, 0]);
 }
 
-/// Takes one escaped string off the front; none when it is badly formed.
+/// Reads one escaped string from the front of `rest`. Returns `None` if the string is malformed.
 fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
@@ -290,7 +290,7 @@ fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// The text at the end of a room's key.
+/// Parses the escaped name at the end of a room's key.
 fn parse_last<T: std::str::FromStr>(keys: &Keys, key: &[u8]) -> Result<Option<T>, TableError> {
     let (_, mut rest) = keys.parse_room_data(key)?;
     let text = unescape(&mut rest).and_then(name);

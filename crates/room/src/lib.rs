@@ -1,10 +1,11 @@
-//! The room state machine: what a committed command does to the rooms of one shard.
+//! The room state machine, which applies committed commands to the rooms of one shard.
 //!
-//! Pure: no clock, randomness, async runtime, hash order or I/O of its own. Time and identities arrive inside the
-//! command, state is reached through the [`TableReads`] port, and everything the outside must do is returned as an
-//! [`Effect`]. So replicas that apply the same entries agree byte for byte.
+//! The crate is deterministic: it uses no clock, randomness, async runtime, hash order or I/O. Time and ids arrive
+//! inside the command, state is read through the [`TableReads`] trait, and all side effects are returned as [`Effect`]
+//! values. So replicas that apply the same entries agree byte for byte.
 //!
-//! Start with [`command`], [`operation`] and [`outcome`] (the vocabulary), then [`mod@apply`] (how a log entry runs).
+//! Start with the types in [`command`], [`operation`] and [`outcome`], then read [`mod@apply`], which applies a log
+//! entry.
 
 pub mod command;
 pub mod operation;

@@ -1,4 +1,5 @@
-//! What a replica holds of documents in its own form: updates as they were pushed, and the base they are compacted into.
+//! Manages replica-local document data: the updates as pushed, and the base (one merged update) that they are compacted
+//! into.
 //!
 //! ```text
 //!            kept_from        base_revision       the document's revision
@@ -6,13 +7,14 @@
 //!   only in base │ in base, and kept │ kept, not in base  │
 //! ```
 //!
-//! Applying an entry puts updates and does nothing else; replicas compact at different times, with versions of the
-//! document library of their own, and still agree on what a document is. The functions here run between entries, in
-//! the order of one replica's writes: they read the present state and return what to write. Nothing of this is
-//! proposed, and no apply reads it.
+//! Applying an entry only appends updates. Replicas compact at different times, possibly with different versions of the
+//! document library, and still agree on a document's content. The functions here run between entries, in order with the
+//! replica's other writes: they read the current state and return the writes to make. Those writes are not replicated,
+//! and apply never reads them.
 //!
-//! Invariant: base and kept updates after `base_revision` together are the whole document. The updates that a base has
-//! replaced stay for one more base, for readers who are a little behind; what versions stand on stays with them ([`past`]).
+//! Invariant: the base plus the updates after `base_revision` form the whole document. Updates merged into a base are
+//! kept until the next document compaction, for readers that lag slightly. Data that document versions need is kept as
+//! long as those versions exist ([`past`]).
 
 pub(crate) mod past;
 mod swap;
@@ -28,19 +30,20 @@ pub use swap::swap_base;
 pub use sweep::{SweepCursor, sweep};
 pub(crate) use update::UpdateRecord;
 
-/// Bytes of one base chunk: small beside a block cache, large beside a key.
+/// Size of one base chunk: small compared with the block cache, and large compared with a key.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 
-/// How a replica holds a document. There is none before the first base; then every update is kept.
+/// Compaction state of a document on this replica. Before the first document compaction there is no header, and every
+/// update is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LocalHeader {
-    /// The base holds everything up to here.
+    /// The base contains all updates up to this revision.
     pub base_revision: Revision,
-    /// Every update after this is still stored by itself.
+    /// Every update after this revision is still stored individually.
     pub kept_from: Revision,
     /// Bytes of the base.
     pub base_bytes: u64,
-    /// Updates that were pushed up to the base, and their bytes.
+    /// Number of updates merged into the base. `bytes` is their total size.
     pub updates: u64,
     pub bytes: u64,
 }

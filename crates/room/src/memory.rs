@@ -1,4 +1,4 @@
-//! Tables in memory, for tests.
+//! In-memory key-value tables for tests.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,12 @@
-//! The room's log: messages that are kept, each at the revision that posted it.
+//! Stores the room's message log: durable messages, each keyed by the revision at which it was posted.
 //!
 //! ```text
-//! post → kept → (more, larger or older than the room keeps) → trimmed, oldest first, in steps
+//! post → stored → (over the count, size or age limit) → trimmed, oldest first, in steps
 //! ```
 //!
-//! What exceeds the room's retention goes by `Advance`. A log has at most one due entry: a little after it became too
-//! long, or when its oldest message becomes too old. Invariant: every message after `trimmed_to` is there.
+//! `Advance` deletes the messages that exceed the room's retention limits. A log has at most one due entry, set for
+//! shortly after the log became too large, or for the time when its oldest message expires. Invariant: every message
+//! after `trimmed_to` is stored.
 
 pub(crate) mod post;
 pub(crate) mod trim;
@@ -18,16 +19,16 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{MessageRetention, TableError};
 
-/// How long a log may exceed what is kept before it is trimmed: a log that is full would otherwise be trimmed after each
-/// message, and nobody is promised the second.
+/// Time for which a message log may exceed its retention limits. Without this delay a full log would be trimmed after
+/// every message, and retention is not guaranteed to the second.
 const SPACING_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct MessageLog {
-    /// Messages that are kept, and their bytes.
+    /// Number of stored messages. `bytes` is their total size.
     pub count: u64,
     pub bytes: u64,
-    /// When the oldest message that is kept was posted; of no meaning while none is.
+    /// Post time of the oldest stored message. Meaningless while the log is empty.
     pub oldest: Timestamp,
     /// The revision of the newest message that was removed; 0 when none was.
     pub trimmed_to: Revision,
@@ -39,28 +40,28 @@ pub(crate) struct MessageLog {
 }
 
 impl MessageLog {
-    /// There is more than is kept.
+    /// True if the log exceeds its count or size limit.
     fn is_too_long(&self) -> bool {
         self.count > self.retention.max_messages || self.bytes > self.retention.max_bytes
     }
 
-    /// The oldest message may not be kept longer than this.
+    /// Returns the time at which the oldest message reaches the age limit.
     fn oldest_ends(&self) -> Option<Timestamp> {
         self.retention.max_age_ms.filter(|_| self.count > 0).map(|age| self.oldest.plus_ms(age))
     }
 
-    /// The oldest message has to go.
+    /// True if the oldest message must be trimmed.
     fn exceeds(&self, clock: Timestamp) -> bool {
         self.is_too_long() || self.oldest_ends().is_some_and(|ends| ends <= clock)
     }
 
-    /// When to look, so that what exceeds is removed; `spacing_ms` after now at the earliest.
+    /// Returns the time of the next trim, which is at least `spacing_ms` from now.
     fn look_at(&self, clock: Timestamp, spacing_ms: u64) -> Option<Timestamp> {
         let soon = clock.plus_ms(spacing_ms);
         if self.is_too_long() { Some(soon) } else { self.oldest_ends().map(|ends| ends.max(soon)) }
     }
 
-    /// Sees to it that what exceeds the retention is removed. An earlier due entry is left: it looks again.
+    /// Schedules a trim if one is needed. An earlier due entry is left in place, because it reschedules when it fires.
     fn watch(&mut self, state: &mut State<'_>, room: RoomUid) {
         if let Some(look_at) = self.look_at(state.clock(), SPACING_MS)
             && self.due.is_none_or(|due| look_at < due)
@@ -80,7 +81,7 @@ impl MessageLog {
     }
 }
 
-/// Sets what a room keeps of its log.
+/// Sets the retention limits of a room's message log.
 pub(crate) fn set_retention(
     state: &mut State<'_>,
     room: RoomUid,
@@ -126,7 +127,7 @@ impl Record for MessageLog {
     }
 }
 
-/// A message as it was posted; its revision stands in the key.
+/// Stored message. The revision is part of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MessageRecord {
     pub time: Timestamp,

@@ -23,14 +23,15 @@ macro_rules! operations {
         })*
 
         impl Operation {
-            /// Returns an upper bound for the bytes of its large fields.
+            /// Returns an upper bound for the size of the operation's large fields.
             pub fn payload_bytes(&self) -> usize {
                 match self {
                     $(Operation::$name(operation) => operation.payload_bytes(),)*
                 }
             }
 
-            /// Returns the number that is stored with a request id; none if the outcome is not stored for retries.
+            /// Returns the operation's type number, which is stored with a request id, or `None` if the outcome is not
+            /// stored for retries.
             pub(crate) fn kind(&self) -> Option<u8> {
                 match self {
                     $(Operation::$name(_) => $kind,)*
@@ -52,10 +53,11 @@ macro_rules! operations {
     };
 }
 
-/// Kind of [`PushUpdate`]. Hosts look up its stored outcome before they admit an update.
+/// Type number of [`PushUpdate`]. Hosts look up the stored outcome of a push before they admit the update.
 pub(crate) const PUSH_KIND: u8 = 7;
 
-// Name, module and kind. Kinds are stored: never change or reuse one. Operations that only hosts propose have none.
+// Name, module and kind of each operation. Kinds are stored, so never change or reuse a kind. Operations that only
+// hosts propose have no kind.
 operations! {
     CreateRoom in room::create = Some(1),
     UpdateRoom in room::update = Some(2),
@@ -84,7 +86,8 @@ operations! {
 }
 
 impl Operation {
-    /// Returns the room that it works in; none if it creates a room or works on the whole shard.
+    /// Returns the room that the operation affects, or `None` if the operation creates a room or affects the whole
+    /// shard.
     pub fn room(&self) -> Option<RoomUid> {
         match self.target() {
             Target::Shard | Target::NewRoom(..) => None,
@@ -92,12 +95,13 @@ impl Operation {
         }
     }
 
-    /// True if its outcome is stored for retries. A lease is recognised by its in-flight records instead.
+    /// True if the operation's outcome is stored for retries. A retried lease is detected by its in-flight records
+    /// instead.
     pub fn is_durable(&self) -> bool {
         self.kind().is_some()
     }
 
-    /// Runs it as a transaction: as a whole, or refused without a trace.
+    /// Runs the operation as a transaction, and rolls back all its changes if it is refused.
     pub(crate) fn transact(self, state: &mut State<'_>) -> Result<Outcome, TableError> {
         state.savepoint();
         match self.apply(state) {

@@ -1,7 +1,8 @@
-//! Outcomes and effects: what applying a command returns.
+//! Defines the outcomes and effects that applying a command returns.
 //!
-//! An outcome that is kept for repetition holds codes, ids and revisions only, at most 64 bytes encoded; never bodies.
-//! Effects are hints for the leader; losing one loses nothing, because a new leader rebuilds from the tables.
+//! An outcome that is stored for retries holds only codes, ids and revisions, at most 64 bytes encoded, and never item
+//! bodies. Effects are hints for the leader. Losing an effect is harmless, because a new leader rebuilds its state from
+//! the tables.
 
 use bytes::Bytes;
 use conclave_types::{
@@ -26,13 +27,14 @@ pub enum Outcome {
     Attached {
         attachment: AttachmentNumber,
     },
-    /// The session is not known and nothing is lost by beginning a new one.
+    /// The session is unknown, and the client can start a new session without losing data.
     SessionUnknown,
     Sent {
-        /// Of those that are new; if none is, where the first of them already stands (0: not known any more).
+        /// Number of the first new item. If all items are duplicates, the number of the first one's original, or 0 if
+        /// unknown.
         first_item: u64,
         revision: Revision,
-        /// Indices of items whose message was sent before; nothing was done with them.
+        /// Indices of the items that were skipped because their message id was already used.
         duplicates: Vec<u32>,
     },
     /// `deliveries` is empty when nothing was ready.
@@ -40,7 +42,7 @@ pub enum Outcome {
         deliveries: Vec<DeliveredItem>,
         revision: Revision,
     },
-    /// Deliveries were acknowledged, given back or extended: one result for each of the command, in its order.
+    /// Deliveries were acknowledged, nacked or extended. Has one result per delivery, in the order of the command.
     Settled {
         results: Vec<DeliveryResult>,
         revision: Revision,
@@ -58,23 +60,23 @@ pub enum Outcome {
     },
     ItemsMoved {
         moved: u64,
-        /// Items that stayed and are ready, or will be when those before them in their groups have gone.
+        /// Number of items left in the source queue that are ready or wait for earlier items of their group.
         left: u64,
         revision: Revision,
     },
     ItemsPurged {
         purged: u64,
-        /// Items that still wait.
+        /// Number of waiting items left in the queue.
         left: u64,
         revision: Revision,
     },
-    /// `created` is false when it was there already; the revision is then its last change's.
+    /// `created` is false if the document already existed. `revision` is then the revision of its last change.
     DocumentReady {
         document: DocumentNumber,
         created: bool,
         revision: Revision,
     },
-    /// The document holds the update: since `revision`, or, if it held it before, at least since then.
+    /// The document contains the update as of `revision`. A duplicate update may have been added earlier.
     Pushed {
         revision: Revision,
     },
@@ -84,7 +86,8 @@ pub enum Outcome {
     DocumentDeleted {
         revision: Revision,
     },
-    /// The version is called by this revision. Of an automatic one that brings nothing new, the newest there is.
+    /// `revision` identifies the version. If an automatic version was skipped, `revision` is the newest existing
+    /// version.
     VersionCreated {
         revision: Revision,
     },
@@ -94,7 +97,7 @@ pub enum Outcome {
     Posted {
         revision: Revision,
     },
-    /// `more`: work is left, because the command reached its limit.
+    /// `more` is true if work remains because the command reached its limit.
     Advanced {
         more: bool,
     },
@@ -113,31 +116,31 @@ pub struct DeliveredItem {
     pub priority: u8,
     pub group: Option<Bytes>,
     pub dead: Option<DeadLetter>,
-    /// Time during which the consumer receives no other item unless it settles this one; 0 for items that are no
-    /// suspects.
+    /// Time during which the consumer receives no other item unless it settles this one. 0 unless the item is suspected
+    /// of crashing a consumer.
     pub isolation_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryResult {
-    /// The delivery was out, and what the command asks for happened.
+    /// The delivery was in flight, and the requested action was applied.
     Done,
-    /// It was acknowledged before, or stands in the command twice.
+    /// The delivery was already acknowledged, or appears twice in the command.
     AlreadyDone,
-    /// The lease is over, or went to another delivery. Nothing happened.
+    /// The lease has expired, or the item was delivered again. Nothing was changed.
     Stale,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CancelResult {
     Cancelled,
-    /// The queue does not hold it, or never did.
+    /// The item is no longer in the queue, or never was.
     Gone,
-    /// A receiver holds it.
+    /// The item is leased to a consumer.
     InFlight,
 }
 
-/// Why a command had no effect. Fits `error_reason.proto` one to one.
+/// Reason why a command had no effect. Maps one to one to `error_reason.proto`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     RoomNotFound,
@@ -146,15 +149,15 @@ pub enum Refusal {
     QueueNotFound,
     QueueExists,
     QueueLimit,
-    /// It takes no sends.
+    /// The queue is closed and accepts no sends.
     QueueClosed,
-    /// It holds as much as it may.
+    /// The queue has reached its item or byte limit.
     QueueFull,
-    /// It holds items, and only an empty one is deleted.
+    /// The queue cannot be deleted because it still has items.
     QueueNotEmpty,
-    /// Items cannot go from a queue to itself.
+    /// The source and destination queue are the same.
     SameQueue,
-    /// The queue never issued this delivery; `index` says which of the command's.
+    /// The queue never issued the delivery at position `index` of the command.
     DeliveryUnknown {
         index: u32,
     },
@@ -162,52 +165,53 @@ pub enum Refusal {
     DocumentExists,
     DocumentLimit,
     VersionNotFound,
-    /// The document has as many saved versions, or as many bytes of them, as it may.
+    /// The document has reached the limit on the number or total size of saved versions.
     VersionLimit,
-    /// The update's clocks do not follow the document's.
+    /// The update depends on Yjs clocks that the document does not have.
     NeedSync,
     Superseded,
     SessionExpired,
     /// Another participant or room owns this session.
     SessionForeign,
-    /// A repeated sequence whose outcome is not kept: it was refused before the log, or acknowledged long ago.
+    /// A resent frame has no stored outcome: the frame was refused before it reached the log, or was acknowledged long
+    /// ago.
     NotApplied,
-    /// A repetition whose command does not fit the kept outcome (a request id used for something else).
+    /// The request id was already used for a different operation or target.
     RequestIdReused,
 }
 
-/// What the leader does after the entry is written. Followers drop them.
+/// Action for the leader to take after the entry is written. Followers ignore effects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Items of this queue became ready.
     QueueReady { room: RoomUid, queue: QueueName },
-    /// This consumer of the queue holds less than it did.
+    /// This consumer now holds fewer leases on the queue.
     ConsumerFreed { room: RoomUid, queue: QueueName, consumer: String },
-    /// Every consumer of the queue may hold more than it could.
+    /// The queue's limit on leases per consumer was raised.
     ConsumersFreed { room: RoomUid, queue: QueueName },
-    /// The queue is gone: who waits for its items asks in vain.
+    /// The queue was deleted, so waiting consumers will receive no items.
     QueueDeleted { room: RoomUid, queue: QueueName },
-    /// Participants can see a change. Of one entry in order of revision.
+    /// A change visible to participants. The changes of one entry are ordered by revision.
     Changed(Change),
     /// The document's stored updates and base are to be removed from this replica.
     DocumentDropped { room: RoomUid, document: DocumentNumber },
-    /// What was kept for this version alone is to be removed from this replica.
+    /// Local data that only the deleted version needed is to be removed from this replica.
     VersionDeleted { room: RoomUid, document: DocumentNumber },
     /// A newer attachment took the session over: older streams end.
     SessionAttached { room: RoomUid, session: SessionId, attachment: AttachmentNumber },
-    /// The room is gone: its attachments end.
+    /// The room was deleted, so its session streams must end.
     RoomDeleted { room: RoomUid },
 }
 
-/// A change that watchers of a room are told of.
+/// A change that is sent to the watchers of a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub room: RoomUid,
     pub revision: Revision,
     pub time: Timestamp,
-    /// None when nobody in particular did it.
+    /// The participant that made the change, or `None` if no participant did.
     pub participant: Option<ParticipantName>,
-    /// The session that did it, which is not told.
+    /// The session that made the change. This session is not notified.
     pub session: Option<SessionId>,
     pub kind: ChangeKind,
 }
@@ -235,7 +239,8 @@ pub enum ChangeKind {
     MessagePosted {
         message: Bytes,
     },
-    /// The queue's sizes after the entry; one a queue and entry, at the revision of its last change.
+    /// The queue's sizes after the log entry. Emitted once per queue and entry, at the revision of the queue's last
+    /// change.
     QueueChanged {
         queue: QueueName,
         ready: u64,
@@ -246,10 +251,10 @@ pub enum ChangeKind {
     },
 }
 
-/// What one entry did.
+/// Result of applying one log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// In the order of the commands, [as many](crate::Command::outcomes) as each has.
+    /// Outcomes in command order. A command may have [several](crate::Command::outcomes).
     pub outcomes: Vec<Outcome>,
     pub effects: Vec<Effect>,
     pub endings: Endings,
@@ -257,13 +262,13 @@ pub struct Applied {
     pub clock: Timestamp,
 }
 
-/// What ended in an entry whatever its outcomes say: how many of each.
+/// Counts of expired leases, expired items and new dead letters in one log entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Endings {
-    /// Leases whose time was over.
+    /// Number of leases that expired.
     pub leases: u64,
-    /// Items that outlived their time.
+    /// Number of items whose time to live ended.
     pub lives: u64,
-    /// Items that became dead letters, for too many attempts or because they were rejected.
+    /// Number of items that were dead-lettered, after too many attempts or a rejection.
     pub deaths: u64,
 }

@@ -1,7 +1,8 @@
-//! The writes of a batch over the state before it.
+//! Buffers the writes of a batch on top of the stored state.
 //!
-//! Reads see the writes. A savepoint opens a journal of what each write replaced; a rollback undoes them in reverse, so
-//! that a refused command leaves nothing. What is written while none is open cannot be undone. Nothing reaches the store before [`Overlay::into_writes`].
+//! Reads see the buffered writes. A savepoint starts a journal of the values that each write replaces. A rollback
+//! restores those values in reverse order, so a refused command leaves no changes. Writes made without a savepoint
+//! cannot be undone. Nothing reaches the store before [`Overlay::into_writes`].
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -19,7 +20,7 @@ pub(crate) struct Overlay<'a> {
     written: BTreeMap<Vec<u8>, Written>,
     /// Keys written since the savepoint, and what the overlay held for them before.
     journal: Vec<(Vec<u8>, Option<Written>)>,
-    /// Whether what is written now can be undone.
+    /// True while a savepoint is open, so that writes can be rolled back.
     is_journaled: bool,
 }
 
@@ -33,7 +34,7 @@ impl<'a> Overlay<'a> {
         self.is_journaled = true;
     }
 
-    /// What was written stays, and what follows does until the next savepoint.
+    /// Releases the savepoint. Writes so far, and writes until the next savepoint, cannot be rolled back.
     pub fn keep(&mut self) {
         self.journal.clear();
         self.is_journaled = false;
@@ -94,7 +95,7 @@ impl Tables for Overlay<'_> {
     }
 }
 
-/// Stored pairs and written ones in one order; a written one hides the stored one of its key.
+/// Merges stored and buffered pairs in key order. A buffered write hides the stored value of the same key.
 struct Merged<'a, W: Iterator<Item = (&'a Vec<u8>, &'a Written)>> {
     stored: Peekable<Pairs<'a>>,
     written: Peekable<W>,

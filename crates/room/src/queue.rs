@@ -1,28 +1,28 @@
-//! Queues: durable, by priority and first in first out, at least once.
+//! Implements durable queues with at-least-once delivery, ordered by priority and then first in, first out.
 //!
 //! ```text
-//!          ┌─ its time comes ── delayed ◄──────────── given back with a wait ─┐
+//!          ┌─── delay ends ──── delayed ◄─────────────── nacked with a delay ─┐
 //!          ▼                                                                  │
 //! send ─► ready ─► lease (attempt + 1) ─► in flight ─► ack ─► acked (remembered for a while) ─► forgotten
 //!   │      ▲  ▲                               │
-//!   │      │  └──── lease ended, given back ──┤
+//!   │      │  └──── lease expired, nacked ────┤
 //!   │      └─ isolated ◄─ consumer lost ──────┤
 //!   │                                         └─► too many attempts, rejected ─► dead letter, in another queue
-//!   └─ waiting behind its group's head
+//!   └─ waiting for earlier items of its group
 //! ```
 //!
-//! What an item holds is written once, by its send; all else are small records beside it. So the attempt stands in the
-//! ready, delayed and in-flight values rather than in the item: a delivery never rewrites a body. Items that ask for
-//! nothing lie in [packs](pack) until a delivery of them fails; all others have a record and keys of their own.
-//! Invariant: an item that exists is ready, in flight, delayed or behind its group's head, and only one of them. The head
-//! of a group is whichever of its items is none of the last.
+//! An item's body is written once, by the send. All other state is in small separate records. The attempt count is in
+//! the ready, delayed and in-flight records, so a delivery never rewrites a body. Items without options are stored in
+//! [packs](pack) until one of their deliveries fails. All other items have their own record and keys. Invariant: an
+//! existing item is in exactly one state: ready, in flight, delayed, or waiting in its group. The head of a group is
+//! its only item that is not waiting in the group.
 //!
-//! Every step that changes the sizes participants can read is a revision: send, a lease that delivers, an ack that
-//! counts, leases that ended. Receiving again what one holds, extending a lease, or nothing, is none.
+//! Every change to the queue sizes that participants can read creates a revision: a send, a lease that delivers items,
+//! a valid ack, and expired leases. A retried receive, a lease extension and an empty receive create no revision.
 //!
-//! Waiting for time: a queue has at most one due entry of each kind ([`QueueTimer`]), not one for each item. The entry
-//! stands at the earliest moment known when it was made; when it fires, what is due is done and it is set anew. That
-//! saves a put and a delete an item, and it keeps the due index free of the deletion marks of all the leases that were
+//! A queue has at most one due entry for each kind of timer ([`QueueTimer`]), not one for each item. The entry is set
+//! for the earliest deadline known at the time. When the timer fires, the due work runs and the timer is set again.
+//! This saves a put and a delete per item, and keeps the due index free of tombstones from leases that were
 //! acknowledged in time.
 
 pub(crate) mod ack;
@@ -75,10 +75,11 @@ pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 pub(crate) use story::Past;
 pub use story::{DeadLetter, DeadReason, Failure, FailureKind};
 
-/// Most deleted queues of which a room remembers something, which is for ten minutes or longer: each still costs a header,
-/// and who comes back to watch the room is told of each.
+/// Maximum number of deleted queues that a room still tracks, each for ten minutes or longer. Each keeps its header,
+/// and each deletion is reported to a reconnecting watcher.
 pub(crate) const MAX_DELETED_QUEUES: u32 = 30_000;
-/// No number is used again, so a room that made so many queues makes no more, but for dead letters.
+/// Maximum number of queues created in a room's lifetime, because queue numbers are never reused. Dead-letter queues
+/// are exempt.
 const MAX_QUEUES_EVER: u32 = u32::MAX / 2;
 
 /// The value of a queue's directory entry.
@@ -94,21 +95,21 @@ impl Record for QueueNumber {
     }
 }
 
-/// A queue that a command works on. Changes count once [`Queue::store`] is called.
+/// A queue loaded for modification by a command. Changes take effect when [`Queue::store`] is called.
 pub(crate) struct Queue {
     pub room: RoomUid,
     pub number: QueueNumber,
     pub header: QueueHeader,
-    /// This command makes the queue.
+    /// True if the current command creates the queue.
     pub is_new: bool,
-    /// Something can be received that could not before.
+    /// True if an item became receivable, so waiting consumers must be woken.
     wakes: bool,
-    /// Items that were added and are not stored yet.
+    /// Pack of newly added items that is not stored yet.
     open: Option<OpenPack>,
 }
 
 impl Queue {
-    /// Finds a queue of an active room, or refuses.
+    /// Loads a queue of an active room. Refuses the command if the room or the queue does not exist.
     pub fn find(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
         if state.active_room(room)?.is_none() {
             return Err(Refusal::RoomNotFound.into());
@@ -117,12 +118,12 @@ impl Queue {
         Ok(Queue::open(state, room, number)?)
     }
 
-    /// A queue whose number is known.
+    /// Loads a queue by its number.
     pub fn open(state: &mut State<'_>, room: RoomUid, number: QueueNumber) -> Result<Queue, TableError> {
         Ok(Queue { room, number, header: state.queue(room, number)?, is_new: false, wakes: false, open: None })
     }
 
-    /// Finds a queue, or begins a new one of that name.
+    /// Loads the queue with this name, or prepares a new queue if none exists.
     pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
         match Queue::find(state, room, name) {
             Err(ApplyError::Refused(Refusal::QueueNotFound)) => {}
@@ -140,36 +141,36 @@ impl Queue {
         }
     }
 
-    /// As the one or the other, for a command that says whether a missing queue is made.
+    /// Loads a queue by name. If the queue is missing and `create` is true, prepares a new queue.
     pub fn find_for(state: &mut State<'_>, room: RoomUid, name: &QueueName, create: bool) -> Result<Queue, ApplyError> {
         if create { Queue::find_or_begin(state, room, name) } else { Queue::find(state, room, name) }
     }
 
-    /// Begins a queue that is not there.
+    /// Prepares a new queue in memory. The name must be unused.
     pub fn begin(state: &State<'_>, room: RoomUid, of: &RoomHeader, name: &QueueName) -> Queue {
         let header = QueueHeader { last_item: of.last_item, ..QueueHeader::new(name.clone(), state.clock()) };
         Queue { room, number: QueueNumber(of.queues + 1), header, is_new: true, wakes: false, open: None }
     }
 
-    /// Whether a receive may take something.
+    /// True if the queue is active and has an item to deliver.
     pub fn hands_out(&self) -> bool {
         let has_some = self.header.ready() > 0 || !self.header.suspects.is_empty();
         self.header.settings.state == QueueState::Active && has_some
     }
 
-    /// Whoever waits for items of this queue, or at its limits, has to look again.
+    /// Requests a wake-up of the consumers that wait for items or are blocked by the queue's limits.
     pub fn wake(&mut self) {
         self.wakes = true;
     }
 
-    /// Records the changes as one revision of the room.
+    /// Stores the changes as one new revision of the room.
     pub fn store(self, state: &mut State<'_>) -> Result<Revision, TableError> {
         let revision = state.next_revision(self.room)?;
         self.store_at(state, revision)?;
         Ok(revision)
     }
 
-    /// Records the changes as part of a revision.
+    /// Stores the changes as part of the given revision.
     pub fn store_at(mut self, state: &mut State<'_>, revision: Revision) -> Result<(), TableError> {
         self.header.changed = revision;
         if self.is_new {
@@ -186,7 +187,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Records changes that participants cannot see.
+    /// Stores changes that are invisible to participants, without creating a revision.
     pub fn store_unseen(mut self, state: &mut State<'_>) {
         self.close_pack(state);
         if self.wakes && self.hands_out() {
@@ -196,12 +197,12 @@ impl Queue {
         state.set_queue(self.room, self.number, (!is_gone).then_some(self.header));
     }
 
-    /// Whether it is deleted and nothing more is remembered of it.
+    /// True if the queue is deleted and has no pending timers, so its header can be removed.
     pub fn is_forgotten(&self) -> bool {
         self.header.standing == Standing::Deleted && self.header.timers.iter().all(Option::is_none)
     }
 
-    /// Sees to it that the queue is looked at then, or before.
+    /// Schedules the timer to fire at `at`, unless it is already set to fire earlier.
     pub fn watch(&mut self, state: &mut State<'_>, timer: QueueTimer, at: Timestamp) {
         let due = Due::Queue(timer, self.room, self.number);
         let scheduled = self.header.timer(timer);
@@ -213,14 +214,14 @@ impl Queue {
         }
     }
 
-    /// Nobody looks at it for this reason any more.
+    /// Cancels one of the queue's timers.
     pub fn forget_timer(&mut self, state: &mut State<'_>, timer: QueueTimer) {
         if let Some(scheduled) = self.header.timer(timer).take() {
             state.unschedule(scheduled, &Due::Queue(timer, self.room, self.number));
         }
     }
 
-    /// A due entry of this queue is being handled: it is gone, and is set anew by whoever finds a reason.
+    /// Removes the due entry of a timer that fired. The timer's handler sets it again if needed.
     pub fn fired(&mut self, state: &mut State<'_>, timer: QueueTimer, deadline: Timestamp) -> Result<(), TableError> {
         if self.header.timer(timer).take() != Some(deadline) {
             return Err(damaged("due index", "a queue is due at another time"));

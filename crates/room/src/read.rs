@@ -1,6 +1,6 @@
-//! Reads of a shard's state, for requests that change nothing.
+//! Reads a shard's state for read-only requests.
 //!
-//! All reads of one answer go to one `TableReads`, which is one consistent state.
+//! All reads for one response use the same `TableReads`, which is a consistent view of the state.
 
 mod documents;
 mod items;
@@ -27,18 +27,18 @@ pub use requests::*;
 pub use rooms::*;
 pub use versions::*;
 
-/// The applied clock of the shard; 0 before its first entry.
+/// Returns the applied clock of the shard, or 0 before the first entry.
 pub fn clock(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Timestamp, TableError> {
     Ok(ShardHeader::load(reads, &Keys::new(group))?.clock)
 }
 
-/// How many items the queues of the shard hold.
+/// Returns the item counts of all queues of the shard.
 pub fn backlog(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Backlog, TableError> {
     Ok(ShardHeader::load(reads, &Keys::new(group))?.backlog)
 }
 
-/// A record that a name leads to. It may be missing only while the room's data is being removed, where headers go before
-/// the names.
+/// Loads a record that a directory entry points to. The record may be missing only during a purge of the room, which
+/// deletes headers before directory entries.
 fn named<T: Record>(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -1,7 +1,7 @@
-//! Request ids: a unary call sent again gets the outcome of the first time, for 10 minutes.
+//! Deduplicates unary calls by request id: for 10 minutes, a retry gets the outcome of the first call.
 //!
-//! The outcome is kept with what the request did (kind of operation, slot, room, and the queue's or document's name). The
-//! same id on another operation, or on another queue, is refused, instead of answering with an outcome that means something else.
+//! The outcome is stored with the request's target: kind of operation, slot, room, and queue or document name. Reusing
+//! the id for another operation or another queue is refused, because the stored outcome would be misleading.
 
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
@@ -22,15 +22,15 @@ struct KeptRequest {
     outcome: Bytes,
 }
 
-/// What an operation does and to what; a stored form.
+/// Stored form of an operation's kind and target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredTarget {
     kind: u8,
     slot: u64,
     /// 0 for a room that is being created.
     room: u64,
-    /// Of the queue or document, or of the room that is being created: items are numbered by queue, so an answer of one
-    /// queue would be believed of another. Empty for the room itself.
+    /// Name of the queue, the document or the room being created. Empty if the target is an existing room. Items are
+    /// numbered per queue, so without the name a result from one queue could be mistaken for a result from another.
     name: Bytes,
 }
 
@@ -53,7 +53,7 @@ impl StoredTarget {
 
 impl Record for KeptRequest {
     const NAME: &'static str = "kept request";
-    /// 2: names what the request was about.
+    /// Version 2 added the name of the request's target.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -94,7 +94,7 @@ pub(crate) fn run(
     Ok(outcome)
 }
 
-/// The outcome of an update that was pushed to a document under this request id, if that is remembered.
+/// Returns the stored outcome of a push to a document with this request id, if any.
 pub(crate) fn push_outcome(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -109,7 +109,7 @@ pub(crate) fn push_outcome(
     kept_outcome::decode(kept.outcome).map(Some)
 }
 
-/// Forgets a request whose time is over.
+/// Deletes the stored outcome of an expired request id.
 pub(crate) fn forget(state: &mut State<'_>, deadline: Timestamp, id: Vec<u8>, budget: &mut Budget) {
     budget.spend(1);
     state.overlay.delete(state.keys.request(&id));

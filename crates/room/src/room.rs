@@ -1,11 +1,11 @@
-//! Rooms: the unit of collaboration and of order.
+//! Defines the records of a room, which is the unit of collaboration and of ordering.
 //!
 //! ```text
 //! create → Active → delete → Deleting → (purge, in steps) → gone
 //! ```
 //!
-//! What every command touches (state, revision, counters) stands in a small header; what users wrote about the room
-//! (up to half a mebibyte of labels) stands in a record of its own, so that a send does not rewrite it.
+//! The fields that every command touches (state, revision, counters) are in a small header. User-defined labels (up to
+//! half a mebibyte) are in a separate record, so a send does not rewrite them.
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -22,7 +22,7 @@ use crate::codec::{Reader, Record, Writer};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoomState {
     Active,
-    /// The name is free already; the data goes in steps.
+    /// The room's name is already free, and its data is being deleted incrementally.
     Deleting,
 }
 
@@ -34,16 +34,16 @@ pub(crate) struct RoomHeader {
     pub etag: u64,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
-    /// Queues made so far: the number of the newest.
+    /// Number of queues ever created, which is also the newest queue's number.
     pub queues: u32,
-    /// Queues that are there and count for the room's limit.
+    /// Number of existing queues that count towards the room's limit.
     pub live_queues: u32,
-    /// Queues that are deleted and of which something is remembered.
+    /// Number of deleted queues whose headers are still stored.
     pub deleted_queues: u32,
-    /// No queue that was deleted issued a higher item number. New ones go on from there, so that a delivery of the one
-    /// is never taken for one of the other.
+    /// Highest item number issued by any deleted queue. New queues continue from this number, so a delivery from a
+    /// deleted queue is never mistaken for a delivery from a new queue.
     pub last_item: u64,
-    /// Documents made so far: the number of the newest.
+    /// Number of documents ever created, which is also the newest document's number.
     pub documents: u32,
     /// Documents that are not deleted.
     pub live_documents: u32,
@@ -54,7 +54,7 @@ const STATE_DELETING: u8 = 2;
 
 impl Record for RoomHeader {
     const NAME: &'static str = "room header";
-    /// 2: counts documents.
+    /// Version 2 added the document counts.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -69,7 +69,8 @@ impl Record for RoomHeader {
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
-        // Where every queue that was made counts and is there, this is not said: it was not always.
+        // These trailing fields are omitted if all queues ever created still exist and count. Older records lack them
+        // too.
         if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) {
             writer.varint(self.live_queues.into());
             writer.varint(self.last_item);

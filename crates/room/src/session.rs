@@ -1,17 +1,19 @@
-//! Sessions: a client's durable frames take effect once and in order, over any number of streams and hosts.
+//! Implements sessions, in which a client's durable frames take effect once and in order, across any number of streams
+//! and hosts.
 //!
 //! ```text
 //!        first durable frame            10 min without one
 //! (none) ───────────────────→ recorded ───────────────────→ (none)
 //!        resumed before it        │ ▲
-//!                                 └─┘ frame · repetition · attach (attachment + 1)
+//!                                 └─┘ frame · retry · attach (attachment + 1)
 //! ```
 //!
-//! A frame counts only if its sequence is above the last one, so order never inverts. A repetition gets the outcome
-//! that was kept for it; one without a kept outcome had been refused before the log. Outcomes are kept until the client
-//! says it holds them: one key for all outcomes of a session in one entry.
+//! A frame is applied only if its sequence number is above the last one, so frames are never reordered. A resent frame
+//! gets its stored outcome. If no outcome is stored, the frame was refused before it reached the log. Outcomes are
+//! stored until the client acknowledges them, with one key for all outcomes of a session in one log entry.
 //!
-//! The record lives until `Advance` removes it, so a session that comes back a moment too late still finds it.
+//! The session record exists until `Advance` removes it, so a client that resumes slightly too late still finds its
+//! session.
 
 pub(crate) mod attach;
 pub(crate) mod expire;
@@ -29,32 +31,32 @@ use crate::{SessionFrame, TableError, Tables};
 
 pub(crate) use kept::{KeptRange, OpenOutcomes};
 
-/// Kept outcomes after which the oldest are dropped as if they had been acknowledged. The host admits half as many; the
-/// rest is slack for those that stand in one key with the oldest.
+/// Number of stored outcomes above which the oldest are dropped as if acknowledged. The host admits half as many
+/// unacknowledged frames. The other half is slack for outcomes that share a key with the oldest.
 const MAX_KEPT_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
     pub owner: ParticipantName,
-    /// Frames of lower attachments are fenced off.
+    /// Current attachment number. Frames from lower attachment numbers are refused.
     pub attachment: AttachmentNumber,
-    /// The highest attachment that a durable frame came with. An attach may present this one or a later one: while a
-    /// newer attachment has done nothing, its Welcome may have been lost, and then its token is in nobody's hands.
+    /// Highest attachment number that sent a durable frame. An attach may present this number or a higher one: if a
+    /// newer attachment has sent nothing, its Welcome may have been lost, so the client may not have its token.
     pub used: AttachmentNumber,
     /// The highest sequence of a durable frame.
     pub last: Sequence,
-    /// The client holds every durable reply up to here.
+    /// The client has received every durable reply up to this sequence number.
     pub acknowledged: Sequence,
-    /// When a durable frame or an attach last came.
+    /// Time of the last durable frame or attach.
     pub active: Timestamp,
-    /// Deadline of the session's due entry. It is left where it is while frames come, and set anew when it fires early.
+    /// Deadline of the session's due entry. New frames do not move the entry. If it fires too early, it is rescheduled.
     pub due: Timestamp,
-    /// The keys that hold kept outcomes, oldest first.
+    /// Sequence ranges of the stored outcomes, one per key, oldest first.
     pub kept: Vec<KeptRange>,
 }
 
 impl SessionRecord {
-    /// A session that begins now, with its due entry.
+    /// Creates the record of a new session and schedules its expiry.
     pub fn begin(
         state: &mut State<'_>,
         room: RoomUid,
@@ -69,19 +71,19 @@ impl SessionRecord {
         SessionRecord { owner, attachment, used: attachment, last, acknowledged, active, due, kept: Vec::new() }
     }
 
-    /// Notes that a durable frame ran.
+    /// Updates the record after a durable frame was applied.
     pub fn advance(&mut self, state: &mut State<'_>, frame: &SessionFrame) {
         let SessionFrame { room, session, attachment, sequence, acknowledged, .. } = *frame;
         self.attachment = self.attachment.max(attachment);
         self.used = self.used.max(attachment);
         self.last = sequence;
         self.active = state.clock();
-        // A client cannot hold the reply of the frame it is sending.
+        // A client cannot have received the reply to the frame that it is sending.
         self.acknowledge(state, room, session, acknowledged.min(Sequence(sequence.0 - 1)));
         self.bound(state, room, session);
     }
 
-    /// Forgets the outcomes that the client holds.
+    /// Deletes the stored outcomes that the client has acknowledged.
     pub fn acknowledge(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, upto: Sequence) {
         self.acknowledged = self.acknowledged.max(upto.min(self.last));
         let held = self.kept.iter().take_while(|range| range.last <= self.acknowledged).count();

@@ -1,8 +1,8 @@
-//! The shard's state as a batch of entries sees it: what is stored, and over it what the batch did so far.
+//! Presents the shard's state to a batch of log entries: the stored data plus the batch's changes so far.
 //!
-//! Records that many commands touch (headers of the shard, rooms, queues, documents and logs, clocks, session records)
-//! are kept decoded and are encoded once an entry; all else goes straight to the overlay. Both take part in savepoints.
-//! Effects and revisions are the command's: they count only when it is kept.
+//! Records that many commands touch (shard, room, queue, document and log headers, clocks and session records) are
+//! cached in decoded form and encoded once per entry. All other writes go directly to the overlay. The cache and the
+//! overlay both support savepoints. A command's effects and revisions count only if the command is not rolled back.
 
 mod effects;
 mod records;
@@ -36,23 +36,24 @@ pub(crate) struct State<'a> {
     pub overlay: Overlay<'a>,
     shard: ShardHeader,
     shard_saved: ShardHeader,
-    /// Of this entry so far.
+    /// Counts of expired leases, expired items and dead letters in the current entry.
     pub endings: Endings,
     endings_saved: Endings,
     records: Records,
     /// Outcomes of this entry, by session.
     open_outcomes: BTreeMap<(RoomUid, SessionId), OpenOutcomes>,
     effects: Effects,
-    /// Who runs the command.
+    /// Participant and session on whose behalf the current command runs.
     actor: Actor,
-    /// Somebody waits for the outcomes of this entry. Where nobody does, what only a reply would hold is not read.
+    /// True if a client on this node waits for the entry's outcomes. If false, data needed only for replies is not
+    /// read.
     pub is_awaited: bool,
-    /// The rules that this entry is applied by.
+    /// Feature level at which the current entry is applied.
     pub level: FeatureLevel,
 }
 
 impl<'a> State<'a> {
-    /// The state as `warm` left it, or as it is stored.
+    /// Creates the state from the cached records in `warm`, falling back to storage.
     pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
         let keys = Keys::new(group);
         let shard = match warm.shard {
@@ -81,13 +82,13 @@ impl<'a> State<'a> {
         self.shard.clock = self.shard.clock.max(stamp.time);
     }
 
-    /// Puts everything of the entry into the overlay and hands out its effects.
+    /// Flushes the entry's changes into the overlay and returns the entry's effects.
     pub fn end_entry(&mut self) -> Result<Vec<Effect>, TableError> {
         self.flush();
         self.overlay.put(self.keys.shard(), self.shard.encode());
         let mut changes = Vec::new();
         for ((room, queue), actor) in self.effects.take_queues_changed() {
-            // Without a header, the room was deleted in this entry, and purged.
+            // The header is missing if the room was deleted and purged in this entry.
             if let Some(header) = self.find_queue(room, queue)? {
                 let (ready, changed) = (header.ready(), header.changed);
                 let QueueHeader { name: queue, leased, standing, .. } = header;
@@ -101,12 +102,12 @@ impl<'a> State<'a> {
         Ok(self.effects.take(changes))
     }
 
-    /// After the last entry's end.
+    /// Returns the batch's writes and record cache. Must be called after the last entry has ended.
     pub fn finish(self) -> (Writes, Warm) {
         (self.overlay.into_writes(), Warm::of(self.shard, self.records))
     }
 
-    /// What follows is undone by [`Self::rollback`], up to the next savepoint.
+    /// Opens a savepoint. [`Self::rollback`] undoes all changes since the latest savepoint.
     pub fn savepoint(&mut self) {
         self.overlay.savepoint();
         self.shard_saved = self.shard;
@@ -123,19 +124,19 @@ impl<'a> State<'a> {
         self.effects.drop_command();
     }
 
-    /// The command counts, and so do its effects. What follows cannot be undone, up to the next savepoint.
+    /// Accepts the current command's changes and effects. Changes until the next savepoint cannot be rolled back.
     pub fn keep(&mut self) {
         self.overlay.keep();
         self.records.keep();
         self.effects.keep_command(&self.actor);
     }
 
-    /// Begins what is sure to be kept: nothing of it is noted for undoing.
+    /// Begins work that cannot be refused, so no savepoint is opened.
     pub fn begin_kept(&mut self) {
         self.effects.drop_command();
     }
 
-    /// Writes all decoded records into the overlay and forgets them, so that scans of it see everything.
+    /// Writes all cached records to the overlay and clears the cache, so that overlay scans see every change.
     pub fn settle(&mut self) {
         self.flush();
         self.records.clear();
@@ -144,7 +145,7 @@ impl<'a> State<'a> {
     fn flush(&mut self) {
         let State { keys, overlay, records, .. } = self;
         for ((room, session), open) in std::mem::take(&mut self.open_outcomes) {
-            // The session's record was set when the outcome was kept, and only a purge of the room takes it away.
+            // The record was cached when the outcome was stored. It is missing only if the room was purged.
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
@@ -179,12 +180,12 @@ impl<'a> State<'a> {
         number
     }
 
-    /// Who runs the commands from now on.
+    /// Sets the participant and session to which the following commands are attributed.
     pub fn set_actor(&mut self, actor: Actor) {
         self.actor = actor;
     }
 
-    /// The running command names who does it, whoever proposed it.
+    /// Attributes the current command to `participant`, regardless of the command's origin.
     pub fn act_as(&mut self, participant: &ParticipantName) {
         if self.actor.participant.as_ref() != Some(participant) {
             self.actor.participant = Some(participant.clone());
@@ -199,13 +200,13 @@ impl<'a> State<'a> {
         self.effects.emit(effect);
     }
 
-    /// Tells watchers of what the running command did.
+    /// Emits a change event for watchers, attributed to the current command's actor.
     pub fn emit_change(&mut self, room: RoomUid, revision: Revision, kind: ChangeKind) {
         let change = self.change(room, revision, self.actor.clone(), kind);
         self.effects.emit(change);
     }
 
-    /// Tells watchers of a queue's sizes, once the entry is over.
+    /// Marks a queue as changed, so watchers get its sizes at the end of the entry.
     pub fn queue_changed(&mut self, room: RoomUid, queue: QueueNumber) {
         self.effects.queue_changed(room, queue);
     }
@@ -215,7 +216,7 @@ impl<'a> State<'a> {
         Effect::Changed(Change { room, revision, time: self.clock(), participant, session, kind })
     }
 
-    /// The outcomes of a session that this entry made so far.
+    /// Returns the outcomes that the current entry has produced for a session so far.
     pub fn open_outcomes(&mut self, room: RoomUid, session: SessionId) -> &mut OpenOutcomes {
         self.open_outcomes.entry((room, session)).or_default()
     }
@@ -229,14 +230,14 @@ impl<'a> State<'a> {
         self.overlay.delete(self.keys.due(deadline, due));
     }
 
-    /// Up to `limit` due entries with deadlines up to the clock, earliest first.
+    /// Returns up to `limit` timers whose deadlines the clock has reached, earliest first.
     pub fn due_now(&self, limit: usize) -> Result<Vec<(Timestamp, Due)>, TableError> {
         let to = self.keys.due_from(self.clock().plus_ms(1));
         let pairs = self.overlay.scan(&self.keys.due_from(self.shard.due_from), &to);
         pairs.take(limit).map(|pair| self.keys.parse_due(&pair?.0)).collect()
     }
 
-    /// Nothing earlier is in the due index.
+    /// Records that the due index has no deadline before `due_from`.
     pub fn set_due_from(&mut self, due_from: Timestamp) {
         self.shard.due_from = due_from;
     }

@@ -1,16 +1,16 @@
-//! The table port: ordered keys and values, as the storage crates give them.
+//! Defines the ordered key-value interface that the storage crates implement.
 
 use bytes::Bytes;
 
-/// The store failed, or holds what this build does not understand. A replica that meets this stops; it cannot go on
-/// without diverging.
+/// Error from the store, or stored data that this build cannot decode. The replica must stop, because continuing would
+/// make it diverge.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("table access failed: {0}")]
 pub struct TableError(pub String);
 
 pub type Pairs<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), TableError>> + 'a>;
 
-/// Reads of one consistent state.
+/// Read access to one consistent view of the key-value data.
 pub trait TableReads {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError>;
 
@@ -18,7 +18,7 @@ pub trait TableReads {
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_>;
 }
 
-/// Reads that see this transaction's own writes, and the writes.
+/// Read and write access within a transaction. Reads see the transaction's own writes.
 pub trait Tables: TableReads {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>);
 

@@ -1,4 +1,4 @@
-//! What commands do to a shard, feature by feature, and the invariants over random histories.
+//! Tests of the state machine: one module per feature, plus invariant checks over random command sequences.
 
 mod audit;
 mod harness;

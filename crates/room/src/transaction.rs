@@ -1,16 +1,16 @@
-//! The interface of an operation: one transaction over the shard's state.
+//! Defines the interface of an operation, which is one transaction over the shard's state.
 
 use conclave_types::{RoomName, RoomUid, Slot};
 
 use crate::state::State;
 use crate::{Outcome, Refusal, TableError};
 
-/// An operation. Each has a file of its own, and a line in the list of [`crate::operation`].
+/// Behaviour of an operation. Each operation has its own file and a line in the list in [`crate::operation`].
 pub(crate) trait Apply {
     /// Returns the resource that the operation changes. A retry with the same request id must name the same one.
     fn target(&self) -> Target<'_>;
 
-    /// Returns an upper bound for the bytes of its large fields. The proposer fills log entries by it.
+    /// Returns an upper bound for the size of the operation's large fields. The proposer uses it to size log entries.
     fn payload_bytes(&self) -> usize {
         0
     }
@@ -33,9 +33,9 @@ pub(crate) enum Target<'a> {
 /// The reason why an operation ended early. Both kinds convert with `?`.
 #[derive(Debug)]
 pub(crate) enum ApplyError {
-    /// Becomes the command's outcome.
+    /// The command is refused, and the refusal becomes its outcome.
     Refused(Refusal),
-    /// Stops the replica.
+    /// A storage error, which stops the replica.
     Table(TableError),
 }
 

@@ -1,7 +1,7 @@
-//! Changes of documents' names, by revision: what a watcher who comes back has missed.
+//! Records document creations, renames and deletions by revision, so a reconnecting watcher can catch up.
 //!
-//! The newest [`MAX_DOCUMENT_CHANGES`] are kept. Each one more takes the oldest away, so there is nothing to clean up
-//! later; whoever asks for older ones is told that they are gone.
+//! Only the newest [`MAX_DOCUMENT_CHANGES`] are kept. Each further change deletes the oldest, so no later cleanup is
+//! needed. A watcher that asks for older changes learns that they were trimmed.
 
 use conclave_types::limits::MAX_DOCUMENT_CHANGES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
@@ -11,7 +11,7 @@ use crate::keys::Keys;
 use crate::state::State;
 use crate::{ChangeKind, TableError, TableReads, Tables};
 
-/// What happened to a document's path.
+/// Creation, rename or deletion of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PathChange {
     Created { path: DocumentPath },
@@ -33,7 +33,7 @@ const CREATED: u8 = 1;
 const RENAMED: u8 = 2;
 const DELETED: u8 = 3;
 
-/// A change of a document's name; its revision stands in the key.
+/// Stored creation, rename or deletion of a document. The revision is part of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChangeRecord {
     pub time: Timestamp,
@@ -76,11 +76,11 @@ impl Record for ChangeRecord {
     }
 }
 
-/// How many changes a room remembers, and which.
+/// Number and range of the path changes stored for a room.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct DocumentChanges {
     pub count: u64,
-    /// The revision of the newest change that is forgotten; 0 when none is.
+    /// Revision of the newest change that was trimmed, or 0 if none was.
     pub trimmed_to: Revision,
 }
 
@@ -97,7 +97,7 @@ impl Record for DocumentChanges {
     }
 }
 
-/// Remembers a change and tells of it.
+/// Stores a path change and emits it to watchers.
 pub(crate) fn record(
     state: &mut State<'_>,
     room: RoomUid,

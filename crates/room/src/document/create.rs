@@ -1,5 +1,5 @@
-//! Makes a document that is missing. One that exists is left as it is and is no error: whoever opens a document first
-//! need not know whether it is there.
+//! Creates a document if it does not exist. An existing document is left unchanged and is not an error, so a client can
+//! open a document without knowing whether it exists.
 
 use conclave_types::{DocumentPath, RoomUid};
 

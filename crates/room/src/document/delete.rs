@@ -1,8 +1,8 @@
-//! Deletes a document: its path is free at once, and a new document there has another number.
+//! Deletes a document. The path is free immediately, and a new document at that path gets a new number.
 //!
-//! A document may have a clock for each client that ever wrote in it, and versions. These go in steps, by `Advance`; a
-//! record beside them says where the due entry of the next step stands, so that a purge of the room finds it. What the replica holds
-//! in its own form it removes by itself ([`crate::local::sweep`]).
+//! A document may have versions, and a clock for every client that ever wrote to it. `Advance` deletes those
+//! incrementally. A separate record holds the deadline of the next step's due entry, so that a purge of the room can
+//! find that entry. Each replica removes its local document data independently ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentNumber, DocumentPath, RoomUid, Timestamp};
 
@@ -15,13 +15,14 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, TableError, TableReads, Tables};
 
-/// Most clocks and versions of one document removed by one `Advance`: a quarter of its usual limit is left to others.
+/// Maximum number of one document's clocks and versions that one `Advance` deletes. This leaves a quarter of the usual
+/// `Advance` limit for other work.
 const STEP_KEYS: usize = 384;
 
-/// A deleted document whose clocks and versions are not all removed.
+/// Marker for a deleted document whose clocks and versions are not all removed yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DroppedDocument {
-    /// Deadline of its due entry.
+    /// Deadline of the due entry for the next cleanup step.
     pub due: Timestamp,
 }
 

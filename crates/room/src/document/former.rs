@@ -1,15 +1,15 @@
-//! Remembers documents that are gone from their paths, by the clients that they had something of.
+//! Remembers former documents (deleted, or renamed away from a path) by the ids of the Yjs clients that wrote to them.
 //!
-//! An editor that was offline comes back to the path where it left off, and brings everything it has. If its document was
-//! deleted or renamed meanwhile, that would make it anew, or put its old text into another one. A client is a random number
-//! that nobody uses in two documents, so whoever has something of a client of a former document has a copy of it. Small
-//! numbers are the exception ([`FIRST_IDENTIFYING_CLIENT`]).
+//! An editor that was offline reconnects to the same path and uploads its whole copy. If the document was deleted or
+//! renamed meanwhile, the upload would recreate the document or merge old text into another document. A Yjs client id
+//! is random and never used in two documents, so a copy that contains a client id of a former document is a copy of
+//! that document. Small ids are the exception ([`FIRST_IDENTIFYING_CLIENT`]).
 //!
-//! Found by names, because a room that is made again under an old name is another room.
+//! The records are keyed by project and room name, because a room that is recreated under the same name has a new id.
 //!
-//! The rooms of one name number the documents that leave their paths. Each has two records: the clients, by path, and the
-//! [`Departure`], by number, which finds the oldest one without a search. [`Departures`] sums them up, and owns their due
-//! entry.
+//! Former documents are numbered per room name. Each has two records: the client ids, keyed by path, and a
+//! [`Departure`], keyed by number so that the oldest is found without a search. [`Departures`] holds the totals and
+//! owns the due entry.
 
 use conclave_types::limits::{FORMER_DOCUMENT_MS, MAX_DOCUMENTS_PER_ROOM};
 use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
@@ -21,31 +21,31 @@ use crate::room::RoomLabels;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
-/// First client number that identifies a document. Yjs draws its numbers at random from 32 bits. Applications that begin all
-/// documents with the same update give it a small fixed number, such as 0 or 1.
+/// Lowest Yjs client id that identifies a document. Yjs picks random 32-bit ids. Applications that initialise all
+/// documents with the same update give that update a small fixed id, such as 0 or 1.
 pub(crate) const FIRST_IDENTIFYING_CLIENT: YjsClient = YjsClient(1_000);
 
-/// Most clients that are remembered of a document. A copy has all clients of its time, so one is only missed if it was made
-/// when a document of more clients than these was young.
+/// Maximum number of client ids stored for a former document. A copy contains all clients that had written when the
+/// copy was made, so detection only misses early copies of a document with more clients than this.
 const MAX_CLIENTS: usize = 16_384;
 
-/// Most documents that are remembered of one path: whoever opens a document there with a copy has all of them looked at.
+/// Maximum number of former documents stored per path. All of them are checked when a client opens the path with a
+/// local copy.
 const MAX_PER_PATH: usize = 64;
 
-/// Maximum number of documents that are remembered of the rooms of one name: all of a room that was full when it was
-/// deleted.
+/// Maximum number of former documents stored per room name: enough for a room that was full when it was deleted.
 pub(crate) const MAX_PER_ROOM: u64 = MAX_DOCUMENTS_PER_ROOM as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FormerDocument {
-    /// Ascending.
+    /// Yjs client ids in ascending order.
     pub clients: Vec<YjsClient>,
 }
 
 impl Record for FormerDocument {
     const NAME: &'static str = "former document";
 
-    /// Each client as the distance from the one before.
+    /// Writes each client id as the difference from the previous id.
     fn write(&self, writer: &mut Writer) {
         writer.varint(self.clients.len() as u64);
         self.clients.iter().fold(0, |before, client| {
@@ -64,7 +64,7 @@ impl Record for FormerDocument {
     }
 }
 
-/// A document left this path at this time.
+/// Time at which a document was deleted or renamed, and the path that it had.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Departure {
     pub time: Timestamp,
@@ -90,13 +90,13 @@ impl Record for Departure {
     }
 }
 
-/// Summary of the departures that are remembered of the rooms of one name. Exists while there are any.
+/// Summary of the [`Departure`] records for one room name. Exists only while there is at least one such record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Departures {
     pub count: u64,
-    /// Number of the newest.
+    /// Number of the newest departure.
     pub last: u64,
-    /// None has a lower number. Scans begin here, instead of passing over everything that was deleted.
+    /// Lower bound of the departure numbers. Scans begin here to skip the tombstones of deleted records.
     pub from: u64,
     /// Deadline of the due entry.
     pub due: Timestamp,
@@ -115,7 +115,7 @@ impl Record for Departures {
     }
 }
 
-/// Remembers a document that leaves this path now.
+/// Records a document that is being deleted or renamed as a former document of `path`.
 pub(crate) fn remember(
     state: &mut State<'_>,
     room: RoomUid,
@@ -129,7 +129,7 @@ pub(crate) fn remember(
     remember_clients(state, room, path, clients)
 }
 
-/// The clients that are remembered of a document, ascending.
+/// Returns the Yjs client ids that identify a document, in ascending order.
 pub(crate) fn clients(
     state: &State<'_>,
     room: RoomUid,
@@ -138,7 +138,7 @@ pub(crate) fn clients(
     state.document_clients(room, document, FIRST_IDENTIFYING_CLIENT, MAX_CLIENTS)
 }
 
-/// As [`remember`], from feature level 2 on, where the clients were read already.
+/// Like [`remember`], for a caller that has already read the client ids. Requires feature level 2.
 pub(crate) fn remember_clients(
     state: &mut State<'_>,
     room: RoomUid,
@@ -149,7 +149,7 @@ pub(crate) fn remember_clients(
         return Ok(());
     }
     let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels(room))?;
-    // Purges that began by older rules have removed the labels already.
+    // A purge that began at an older feature level has already removed the labels.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
     let (names, time) = (Keys::names_of_room(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
@@ -170,7 +170,7 @@ pub(crate) fn remember_clients(
     Ok(())
 }
 
-/// Forgets the oldest document of a path if there are as many as may be.
+/// Deletes the oldest former document of a path if the per-path limit is reached.
 fn forget_oldest_of_path(
     state: &mut State<'_>,
     names: &[u8],
@@ -186,7 +186,7 @@ fn forget_oldest_of_path(
     Ok(())
 }
 
-/// Forgets the oldest document of a room if there are as many as may be.
+/// Deletes the oldest former document of a room if the per-room limit is reached.
 fn forget_oldest_of_room(state: &mut State<'_>, names: &[u8], departures: &mut Departures) -> Result<(), TableError> {
     if departures.count < MAX_PER_ROOM {
         return Ok(());
@@ -208,7 +208,7 @@ fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath,
     }
 }
 
-/// Forgets documents whose time is over, as many as the budget allows.
+/// Deletes expired records of former documents, as many as the budget allows.
 pub(crate) fn forget_old(
     state: &mut State<'_>,
     deadline: Timestamp,
@@ -227,7 +227,7 @@ pub(crate) fn forget_old(
     for (key, value) in oldest {
         let (number, departure) = (Keys::parse_item(&key)?, Departure::decode(value)?);
         if departure.forget_at() > clock || budget.left() == 0 {
-            // Behind all that is due by now.
+            // Schedule the next step after all work that is already due.
             departures.due = departure.forget_at().max(clock);
             state.schedule(departures.due, &Due::Former(names));
             state.overlay.put(summary, departures.encode());

@@ -1,8 +1,9 @@
 //! Appends an update to a document.
 //!
-//! The leader has read the clocks from the update's bytes; here they are compared with the document's, so that two
-//! leaders, or a stale one, cannot append what does not follow. One client's update goes in once: sent again, it is
-//! known. An update that deletes adds no clocks and may be repeated; merging it twice changes nothing.
+//! The leader has extracted the Yjs clocks from the update. Apply compares them with the document's clocks, so that a
+//! stale or concurrent leader cannot append an update that leaves a gap. A client's update is appended once, and a
+//! resend is recognised as known. An update that deletes adds no clocks and may be appended again, because merging it
+//! twice changes nothing.
 
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, DocumentPath, Fit, ParticipantName, RoomUid, UpdateClocks};
@@ -14,14 +15,14 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{ChangeKind, Outcome, Refusal, TableError};
 
-/// Appends a checked update if the document's clocks are where it expects them.
+/// Appends a validated update, unless the update depends on clocks that the document lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushUpdate {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub create: bool,
     pub author: ParticipantName,
-    /// As the leader's validator read them; never derived from the bytes here.
+    /// Clocks that the leader's validator extracted from the update. Apply never parses the update itself.
     pub clocks: UpdateClocks,
     pub update: Bytes,
 }
@@ -46,7 +47,7 @@ impl Apply for PushUpdate {
         let (room, number) = (self.room, document.number);
         match self.clocks.fit(|client| state.document_clock(room, number, client))? {
             Fit::Gap => Err(Refusal::NeedSync.into()),
-            // An empty update still makes the document that it asks for.
+            // An empty update with `create` still creates the document.
             Fit::Known if document.is_new => Ok(Outcome::Pushed { revision: document.store(state)? }),
             Fit::Known => Ok(Outcome::Pushed { revision: document.header.revision }),
             Fit::New => Ok(self.append(state, document)?),

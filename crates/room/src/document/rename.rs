@@ -1,4 +1,4 @@
-//! Gives a document another path. Its number, and with it everything it holds, stays.
+//! Renames a document. The document keeps its number, and therefore all its data.
 
 use conclave_types::{DocumentPath, RoomUid};
 
@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal};
 
-/// Gives a document another path.
+/// Changes the path of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RenameDocument {
     pub room: RoomUid,

@@ -1,11 +1,11 @@
-//! Versions of a document: states that it can be read at and restored to.
+//! Stores document versions: earlier states that a client can read or restore.
 //!
-//! A version is a record of some fifty bytes that stands at a revision of the room; what the document held there, each
-//! replica keeps in its own form ([`crate::local`]). So making one costs the log next to nothing, whatever the document's
-//! size.
+//! A version is a record of about fifty bytes, identified by a revision of the room. Each replica keeps the document's
+//! content at that revision in its local data ([`crate::local`]). So creating a version adds almost nothing to the Raft
+//! log, regardless of the document's size.
 //!
-//! People make versions and give them labels; the leader makes others by itself while a document is edited, and these are
-//! thinned out ([`thin`]). Versions of a deleted document go with its clocks.
+//! Users create versions with labels. The leader also creates automatic versions while a document is edited, and those
+//! are thinned out over time ([`thin`]). The versions of a deleted document are removed together with its clocks.
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -18,20 +18,20 @@ use crate::codec::{Reader, Record, Writer};
 use crate::keys::Keys;
 use crate::{TableError, TableReads};
 
-/// Its revision stands in the key.
+/// Stored metadata of a document version. The revision is part of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VersionRecord {
     pub create_time: Timestamp,
-    /// When the document was last changed before.
+    /// Time of the document's last change before this version.
     pub change_time: Timestamp,
-    /// None when the host made it by itself.
+    /// `None` if the host created the version automatically.
     pub author: Option<ParticipantName>,
     pub label: String,
-    /// Made by the host; it may go when it is old.
+    /// True if the host created the version. Old automatic versions may be deleted.
     pub automatic: bool,
-    /// Of the document then, as the leader held it.
+    /// Size of the leader's copy of the document when the version was created.
     pub bytes: u64,
-    /// How many the document had then: as long as there are no more, it reads the same.
+    /// Number of updates that the document had at this version. The content is unchanged while this number is.
     pub updates: u64,
 }
 
@@ -63,7 +63,7 @@ impl Record for VersionRecord {
     }
 }
 
-/// All versions of a document, oldest first. They are few: see the limits of [`create`].
+/// Returns all versions of a document, oldest first. The limits in [`create`] keep the list short.
 pub(crate) fn versions(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -1,4 +1,4 @@
-//! Keys of documents: what every replica holds of them.
+//! Builds the keys of the document data that is identical on all replicas.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
-    /// What the keys of former documents begin with: rooms that are made one after the other under a name share them.
+    /// Returns the key prefix for former documents. Successive rooms with the same name share the prefix.
     pub fn names_of_room(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
         let mut names = Vec::with_capacity(6 + project.as_bytes().len() + room.as_bytes().len());
         names.extend_from_slice(&slot.0.to_be_bytes());
@@ -18,7 +18,7 @@ impl Keys {
         names
     }
 
-    /// The clients of a document that left a path, by its number in the rooms of these names.
+    /// Returns the key that holds the Yjs client ids of a document formerly at `path`.
     pub fn former_document(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
         let mut key = self.class(CLASS_FORMER, names.len() + path.as_bytes().len() + 10);
         key.extend_from_slice(names);
@@ -27,12 +27,12 @@ impl Keys {
         key
     }
 
-    /// Documents that left a path, from a number on.
+    /// Returns the key range of the documents formerly at `path`, starting at number `from`.
     pub fn former_documents(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
         self.former_document(names, path, from)..behind(self.former_document(names, path, u64::MAX))
     }
 
-    /// Summary of the documents that left their paths in the rooms of these names.
+    /// Returns the key of the summary of former documents for a room name.
     pub fn departures(&self, names: &[u8]) -> Vec<u8> {
         let mut key = self.class(CLASS_DEPARTURE, names.len() + 8);
         key.extend_from_slice(names);
@@ -45,7 +45,7 @@ impl Keys {
         key
     }
 
-    /// Departures from a number on.
+    /// Returns the key range of the departure records, starting at number `from`.
     pub fn departures_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
         self.departure(names, from)..behind(self.departure(names, u64::MAX))
     }
@@ -60,7 +60,7 @@ impl Keys {
         self.all_of(room, Tag::DocumentDirectory)
     }
 
-    /// The path in a key of [`Self::document_directory_all`].
+    /// Parses the path from a key of [`Self::document_directory_all`].
     pub fn parse_document_path(&self, key: &[u8]) -> Result<DocumentPath, TableError> {
         parse_last(self, key)?.ok_or_else(|| damaged("document directory", "key"))
     }
@@ -79,7 +79,7 @@ impl Keys {
         self.all_of(room, Tag::DocumentHeader)
     }
 
-    /// The number at the end of a key of [`Self::document_headers`].
+    /// Parses the document number from a key of [`Self::document_headers`].
     pub fn parse_document_number(&self, key: &[u8]) -> Result<DocumentNumber, TableError> {
         let (_, mut rest) = self.parse_room_data(key)?;
         let number = take(&mut rest).filter(|_| rest.is_empty()).ok_or_else(|| damaged("document", "key"))?;
@@ -99,7 +99,7 @@ impl Keys {
         from..to
     }
 
-    /// The client in a key of [`Self::document_clocks`].
+    /// Parses the Yjs client id from a key of [`Self::document_clocks`].
     pub fn parse_clock(key: &[u8]) -> Result<YjsClient, TableError> {
         let client = key.last_chunk::<8>().ok_or_else(|| damaged("document clock", "key"))?;
         Ok(YjsClient(u64::from_be_bytes(*client)))
@@ -128,7 +128,7 @@ impl Keys {
         self.by_revision(room, Tag::DocumentChange, revision)
     }
 
-    /// Changes of names with revisions above `after`.
+    /// Returns the key range of the document path changes with revisions above `after`.
     pub fn document_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
         behind(self.document_change(room, after))..self.all_of(room, Tag::DocumentChange).end
     }
@@ -139,7 +139,7 @@ impl Keys {
         key
     }
 
-    /// The revision at the end of a key of a message, a document's update or a change of a name.
+    /// Parses the revision at the end of the key of a message, a document update or a path change.
     pub fn parse_revision(key: &[u8]) -> Result<Revision, TableError> {
         let revision = key.last_chunk::<8>().ok_or_else(|| damaged("record of a revision", "key"))?;
         Ok(Revision(u64::from_be_bytes(*revision)))

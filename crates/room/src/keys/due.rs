@@ -1,4 +1,4 @@
-//! The due index: what waits for time, by deadline.
+//! Builds the keys of the due index, which lists all timers of a shard by deadline.
 
 use conclave_types::{DocumentNumber, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
 
@@ -6,37 +6,37 @@ use super::{CLASS_DUE, Keys, QueueNumber, take};
 use crate::TableError;
 use crate::codec::damaged;
 
-/// What becomes due. The numbers are stored.
+/// Work that a timer in the due index triggers. The numbers of the kinds are stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Due {
-    /// Something of a queue waits for this moment.
+    /// One of a queue's timers fires.
     Queue(QueueTimer, RoomUid, QueueNumber),
     /// A session may have expired.
     Session(RoomUid, SessionId),
-    /// Data of a deleted room waits to be removed.
+    /// The data of a deleted room has to be removed.
     Purge(RoomUid),
-    /// Messages of a room may be more or older than it keeps.
+    /// A room's messages may exceed its retention limits.
     Trim(RoomUid),
-    /// Clocks of a deleted document wait to be removed.
+    /// The clocks of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
-    /// A request id may be forgotten; the rest of its key in class 5.
+    /// A request id has expired. Holds the request's key without the prefix of key class 5.
     Request(Vec<u8>),
-    /// Documents that left their paths may be forgotten; the names of their room, as in class 8.
+    /// Records of former documents may have expired. Holds the encoded project and room name, as in key class 8.
     Former(Vec<u8>),
 }
 
-/// What of a queue waits for time.
+/// The kinds of timer that a queue has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QueueTimer {
-    /// Leases may have ended.
+    /// Leases may have expired.
     Leases,
-    /// Acknowledgements may be forgotten.
+    /// Records of acknowledgements may have expired.
     Acked,
-    /// Delayed items may be ready.
+    /// Delayed items may have become ready.
     Delayed,
-    /// Items may have outlived their time.
+    /// The time to live of items may have ended.
     Expiry,
-    /// Ids of messages may be forgotten.
+    /// Message ids may have left the deduplication window.
     Deduplication,
 }
 
@@ -55,7 +55,7 @@ impl QueueTimer {
     }
 }
 
-/// In the keys of what is found by names.
+/// Placeholder room id in due keys whose target is identified by name.
 const NO_ROOM: RoomUid = RoomUid { slot: Slot(0), number: RoomNumber(0) };
 
 const DUE_LEASES: u8 = 1;
@@ -95,7 +95,7 @@ impl Keys {
         key
     }
 
-    /// Where the due entries of a deadline begin.
+    /// Returns the first key of the due index at the given deadline.
     pub fn due_from(&self, deadline: Timestamp) -> Vec<u8> {
         let mut key = self.class(CLASS_DUE, 40);
         key.extend_from_slice(&deadline.0.to_be_bytes());

@@ -1,4 +1,4 @@
-//! Keys of what this replica holds of documents in its own form.
+//! Builds the keys of replica-local document data.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use super::{CLASS_LOCAL, Keys, behind, take};
 use crate::TableError;
 use crate::codec::damaged;
 
-/// What a document's local key holds. The numbers are stored.
+/// Record type of a replica-local document key. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 enum LocalKind {
@@ -19,7 +19,7 @@ enum LocalKind {
 }
 
 impl Keys {
-    /// Where the local data of a document begins.
+    /// Returns the key prefix of a document's replica-local data.
     pub fn local_document(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         let mut key = self.class(CLASS_LOCAL, 23);
         key.extend_from_slice(&room.slot.0.to_be_bytes());
@@ -28,7 +28,7 @@ impl Keys {
         key
     }
 
-    /// Behind all local data of a document.
+    /// Returns the exclusive upper bound of a document's replica-local keys.
     pub fn local_document_end(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         self.local(room, document, 0xff)
     }
@@ -49,7 +49,7 @@ impl Keys {
         key
     }
 
-    /// Base chunks from an index on.
+    /// Returns the key range of a document's base chunks, starting at `index`.
     pub fn base_chunks_from(&self, room: RoomUid, document: DocumentNumber, index: u32) -> Range<Vec<u8>> {
         self.base_chunk(room, document, index)..self.local(room, document, LocalKind::Update as u8)
     }
@@ -60,12 +60,12 @@ impl Keys {
         key
     }
 
-    /// Updates with revisions above `after`.
+    /// Returns the key range of a document's updates with revisions above `after`.
     pub fn updates_after(&self, room: RoomUid, document: DocumentNumber, after: Revision) -> Range<Vec<u8>> {
         behind(self.update(room, document, after))..self.local(room, document, LocalKind::PastChunk as u8)
     }
 
-    /// A part of what was kept when a base up to `upto` came.
+    /// Returns the key of one chunk of the version archive written when the document was compacted up to `upto`.
     pub fn past_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
         let mut key = self.local(room, document, LocalKind::PastChunk as u8);
         key.extend_from_slice(&upto.0.to_be_bytes());
@@ -73,29 +73,29 @@ impl Keys {
         key
     }
 
-    /// All parts that were kept by then.
+    /// Returns the key range of all chunks of the version archive for `upto`.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
         self.past_chunk(room, document, upto, 0)..behind(self.past_chunk(room, document, upto, u32::MAX))
     }
 
-    /// What was kept for bases that go beyond a revision, the earliest first.
+    /// Returns the key range of the version archives written by document compactions past `revision`, oldest first.
     pub fn pasts_beyond(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Range<Vec<u8>> {
         behind(self.past_chunk(room, document, revision, u32::MAX))..self.local_document_end(room, document)
     }
 
-    /// The revision in a key of [`Self::pasts_beyond`].
+    /// Parses the revision from a key of [`Self::pasts_beyond`].
     pub fn parse_past(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;
         Ok(Revision(u64::from_be_bytes(*upto)))
     }
 
-    /// The range of everything that replicas hold each in its own form.
+    /// Returns the key range of all replica-local data of the shard.
     pub fn local_all(&self) -> Range<Vec<u8>> {
         self.class(CLASS_LOCAL, 0)..self.class(CLASS_LOCAL + 1, 0)
     }
 
-    /// The document that a key of [`Self::local_all`] belongs to.
+    /// Parses the room and document from a key of [`Self::local_all`].
     pub fn parse_local(&self, key: &[u8]) -> Result<(RoomUid, DocumentNumber), TableError> {
         let broken = || damaged("local document data", "key");
         let mut rest = self.strip(key, CLASS_LOCAL).ok_or_else(broken)?;

@@ -1,4 +1,4 @@
-//! Keys of a room's log.
+//! Builds the keys of a room's message log.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ impl Keys {
         self.by_revision(room, Tag::Message, revision)
     }
 
-    /// Messages with revisions above `after`.
+    /// Returns the key range of the messages with revisions above `after`.
     pub fn messages_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
         behind(self.message(room, after))..self.all_of(room, Tag::Message).end
     }

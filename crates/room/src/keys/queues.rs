@@ -12,7 +12,7 @@ use crate::codec::{Record, damaged};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct QueueNumber(pub u32);
 
-/// Ready items are ordered from it down to 0, the default.
+/// Ready items are sorted from this priority down to 0, the default.
 const HIGHEST_PRIORITY: u8 = 9;
 
 impl Keys {
@@ -30,7 +30,7 @@ impl Keys {
         self.all_of(room, Tag::QueueHeader)
     }
 
-    /// The name in a key of [`Self::queue_directory_all`].
+    /// Parses the queue name from a key of [`Self::queue_directory_all`].
     pub fn parse_queue_name(&self, key: &[u8]) -> Result<QueueName, TableError> {
         parse_last(self, key)?.ok_or_else(|| damaged("queue directory", "key"))
     }
@@ -59,22 +59,22 @@ impl Keys {
         self.queue_item(room, Tag::InFlight, queue, item)
     }
 
-    /// By block of items.
+    /// Returns the key that records the acknowledgements for one block of item numbers.
     pub fn acked(&self, room: RoomUid, queue: QueueNumber, block: u64) -> Vec<u8> {
         self.queue_item(room, Tag::Acked, queue, block)
     }
 
-    /// By the first of its items.
+    /// Returns the key of the pack of items that begins with item number `first`.
     pub fn pack(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
         self.queue_item(room, Tag::Pack, queue, first)
     }
 
-    /// What the items of a pack hold.
+    /// Returns the key that holds the item bodies of a pack.
     pub fn bodies(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
         self.queue_item(room, Tag::Bodies, queue, first)
     }
 
-    /// By priority, the highest first.
+    /// Returns the key of a ready item. Higher priorities sort first.
     pub fn ready(&self, room: RoomUid, queue: QueueNumber, priority: u8, item: u64) -> Vec<u8> {
         let mut key = self.queue(room, Tag::Ready, queue, 9);
         key.push(HIGHEST_PRIORITY.saturating_sub(priority));
@@ -82,7 +82,7 @@ impl Keys {
         key
     }
 
-    /// All ready items of a queue, in the order of delivery.
+    /// Returns the key range of all ready items of a queue, in delivery order.
     pub fn all_ready(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
         self.all_of_queue(room, Tag::Ready, queue)
     }
@@ -99,7 +99,7 @@ impl Keys {
         self.time_and_item(room, Tag::Delayed, queue, due, item)
     }
 
-    /// Delayed items whose time comes then or later.
+    /// Returns the key range of the delayed items that become ready at `due` or later.
     pub fn delayed_from(&self, room: RoomUid, queue: QueueNumber, due: Timestamp) -> Range<Vec<u8>> {
         self.delayed(room, queue, due, 0)..self.all_delayed(room, queue).end
     }
@@ -112,7 +112,7 @@ impl Keys {
         self.time_and_item(room, Tag::Expiry, queue, expires, item)
     }
 
-    /// Ends of lives, then or later.
+    /// Returns the key range of the items that expire at `expires` or later.
     pub fn expiries_from(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
         self.expiry(room, queue, expires, 0)..self.all_of_queue(room, Tag::Expiry, queue).end
     }
@@ -124,7 +124,7 @@ impl Keys {
         key
     }
 
-    /// The end of a key made by [`Self::delayed`] or [`Self::expiry`].
+    /// Parses the time and item number from a key built by [`Self::delayed`] or [`Self::expiry`].
     pub fn parse_time_and_item(key: &[u8]) -> Result<(Timestamp, u64), TableError> {
         let end = key.last_chunk::<16>().ok_or_else(|| damaged("queue", "key of time"))?;
         let number = |bytes: &[u8]| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
@@ -144,14 +144,14 @@ impl Keys {
         key
     }
 
-    /// Messages that are forgotten then or later.
+    /// Returns the key range of the message ids that expire at `at` or later.
     pub fn forget_messages(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
         let mut from = self.queue(room, Tag::ForgetMessage, queue, 8);
         from.extend_from_slice(&at.0.to_be_bytes());
         from..self.all_of_queue(room, Tag::ForgetMessage, queue).end
     }
 
-    /// The time and the message of a key made by [`Self::forget_message`].
+    /// Parses the expiry time and message id from a key built by [`Self::forget_message`].
     pub fn parse_forget_message(&self, key: &[u8]) -> Result<(Timestamp, Vec<u8>), TableError> {
         let broken = || damaged("messages to forget", "key");
         let (_, mut rest) = self.parse_room_data(key)?;
@@ -167,7 +167,7 @@ impl Keys {
         key
     }
 
-    /// An item behind its group's head.
+    /// Returns the key of an item that waits for earlier items of its group.
     pub fn grouped(&self, room: RoomUid, queue: QueueNumber, group: &[u8], item: u64) -> Vec<u8> {
         let mut key = self.queue(room, Tag::Grouped, queue, group.len() + 10);
         escape(group, &mut key);
@@ -189,7 +189,7 @@ impl Keys {
         self.all_of_queue(room, Tag::Consumer, queue)
     }
 
-    /// The consumer in a key of [`Self::consumers`].
+    /// Parses the consumer name from a key of [`Self::consumers`].
     pub fn parse_consumer(&self, key: &[u8]) -> Result<String, TableError> {
         let broken = || damaged(crate::queue::consumer::ConsumerRecord::NAME, "key");
         let (_, mut rest) = self.parse_room_data(key)?;
@@ -207,15 +207,15 @@ impl Keys {
         from..to
     }
 
-    /// Keys of a queue from an item on that end with the item: [`Self::ready`], [`Self::in_flight`], [`Self::acked`],
-    /// [`Self::grouped`], [`Self::pack`].
+    /// Returns the range from `first` to the end of its index, for keys that end with an item number: [`Self::ready`],
+    /// [`Self::in_flight`], [`Self::acked`], [`Self::grouped`], [`Self::pack`].
     pub fn items_from(first: Vec<u8>) -> Range<Vec<u8>> {
         let mut end = first[..first.len() - 8].to_vec();
         end.extend_from_slice(&[0xff; 9]);
         first..end
     }
 
-    /// The item at the end of such a key.
+    /// Parses the item number at the end of a key.
     pub fn parse_item(key: &[u8]) -> Result<u64, TableError> {
         let item = key.last_chunk::<8>().ok_or_else(|| damaged("queue", "item key"))?;
         Ok(u64::from_be_bytes(*item))

@@ -1,17 +1,17 @@
-//! What versions of a document stand on, once a new base has taken the place of what they were read from.
+//! Archives the data that document versions need when document compaction replaces the base.
 //!
 //! ```text
 //!       old base         version   version       new base
 //!  ────────┼────────────────┼─────────┼──────────────┼──────
-//!          └── a past: the old base, and the updates up to the last version ──┘
+//!          └── an archive: the old base, and the updates up to the last version ──┘
 //! ```
 //!
-//! A version is made of the base below it and the updates between. As long as there is no newer base, both are there
-//! anyway. When one comes, they are put aside in one piece, for all versions between the two bases together; where there is
-//! none, nothing is. So what versions take grows with what was written, not with how many they are, and nobody has to
-//! understand a document to keep its past.
+//! A version is read from the preceding base plus the updates up to the version. Both are available until a newer base
+//! is written. At that point they are copied into one archive ([`Past`]) for all versions between the two bases. If
+//! there is no such version, no archive is written. So storage grows with the amount of editing, not with the number of
+//! versions, and archiving never has to parse a document.
 //!
-//! Invariant: for a version below the base, the first past beyond it is the one that holds it.
+//! Invariant: a version older than the base is contained in the first archive with a higher revision.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{DocumentNumber, Revision, RoomUid};
@@ -23,7 +23,7 @@ use crate::keys::Keys;
 use crate::read::document_base;
 use crate::{TableError, TableReads, Writes};
 
-/// A base and the updates behind it.
+/// Version archive: an old base and the updates after that base.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Past {
     pub base: Option<Bytes>,
@@ -58,7 +58,7 @@ impl Record for Past {
     }
 }
 
-/// Puts aside what versions stand on between the present base and a new one up to `upto`.
+/// Returns the writes that archive the data for versions between the current base and a new base at `upto`.
 pub(super) fn keep(
     reads: &dyn TableReads,
     keys: &Keys,
@@ -89,7 +89,7 @@ pub(super) fn keep(
         .collect())
 }
 
-/// The past that holds a version below the base.
+/// Reads the archive that contains a version older than the current base.
 pub(crate) fn past(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -108,7 +108,8 @@ pub(crate) fn past(
     Past::decode(bytes.freeze())
 }
 
-/// Deletes pasts that no version stands on, until there are `limit` writes. Whether it came to the end.
+/// Deletes archives that no version needs, until `writes` has `limit` entries. Returns true if all archives were
+/// checked.
 pub(super) fn sweep(
     reads: &dyn TableReads,
     keys: &Keys,

@@ -1,4 +1,4 @@
-//! Puts a new base in the place of the old one.
+//! Replaces the base of a document after document compaction.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,12 @@ use crate::keys::Keys;
 use crate::state::load;
 use crate::{TableError, TableReads, Writes};
 
-/// What makes `base` the document's base: everything up to `upto` in one piece. The updates that the old base had
-/// replaced go; those that this one replaces stay until the next, and what versions stand on for as long as they do.
+/// Returns the writes that install `base`, which merges all updates up to `upto`, as the document's base. Updates
+/// merged into the old base are deleted. Updates merged into the new base are kept until the next compaction. Data that
+/// versions need is kept as long as those versions exist.
 ///
-/// `expected` is the local header that the base was made from. None when that no longer holds: the document is gone,
-/// another base came first, or `upto` is not between the old base and the document's revision.
+/// `expected` is the local header from which the base was computed. Returns `None` if the document was deleted, another
+/// base was installed first, or `upto` is not between the old base and the document's revision.
 pub fn swap_base(
     reads: &dyn TableReads,
     group: GroupId,
@@ -63,7 +64,7 @@ pub fn swap_base(
     Ok(Some(writes.into_iter().collect()))
 }
 
-/// Updates after a revision, and their bytes.
+/// Returns the number and total size of the updates after a revision.
 fn pushed_after(
     reads: &dyn TableReads,
     keys: &Keys,

@@ -1,7 +1,7 @@
-//! Removes what is left of documents that are gone (deleted, or of a room that is being deleted), and of versions.
+//! Removes the replica-local data of deleted documents, deleted versions and rooms that are being deleted.
 //!
-//! A deleted document's updates and base are found by looking, not by a list: a replica that was away when the document
-//! was deleted, or crashed between two steps, finds them in the same way.
+//! The sweep finds this data by scanning, not from a list. So it also works on a replica that was offline during the
+//! deletion or crashed between two steps.
 
 use conclave_types::{DocumentNumber, GroupId, RoomUid};
 
@@ -9,15 +9,16 @@ use super::past;
 use crate::keys::Keys;
 use crate::{TableError, TableReads, Writes, read};
 
-/// Where the next step goes on.
+/// Position at which the next sweep step continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SweepCursor {
     room: RoomUid,
     document: DocumentNumber,
 }
 
-/// One step over the documents of the shard, from `after` on, or from the first: what to delete, and where to go on;
-/// none when all were seen. A step looks at no more than `limit` documents and deletes no more than `limit` keys.
+/// Runs one sweep step over the shard's documents, starting at `after` or at the first document. Returns the deletions
+/// and the next cursor, which is `None` once all documents were checked. A step checks at most `limit` documents and
+/// deletes at most `limit` keys.
 pub fn sweep(
     reads: &dyn TableReads,
     group: GroupId,

@@ -1,4 +1,4 @@
-//! An update as it was pushed.
+//! Defines the stored form of a pushed document update.
 
 use bytes::Bytes;
 use conclave_types::{AddedClocks, ParticipantName, RequiredClock, SessionId, Timestamp, UpdateClocks, YjsClient};
@@ -6,7 +6,7 @@ use conclave_types::{AddedClocks, ParticipantName, RequiredClock, SessionId, Tim
 use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
 
-/// Its revision stands in the key.
+/// Stored document update. The revision is part of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct UpdateRecord {
     pub time: Timestamp,

@@ -14,7 +14,7 @@ use crate::{ChangeKind, Outcome, Refusal};
 pub struct PostMessage {
     pub room: RoomUid,
     pub sender: ParticipantName,
-    /// `NewMessage` as the client sent it; never opened here.
+    /// Encoded `NewMessage` from the client. The state machine never parses it.
     pub message: Bytes,
 }
 

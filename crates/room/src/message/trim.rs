@@ -1,7 +1,7 @@
-//! Removes messages that exceed what the room keeps, oldest first, one step at a time.
+//! Deletes the messages that exceed the room's retention limits, oldest first, in bounded steps.
 //!
-//! A step that does not finish puts itself behind all that is due by now. Nothing that participants follow changes, so
-//! this is no revision: a reader sees by `trimmed_to` what it can no longer have.
+//! An unfinished step reschedules itself after all work that is already due. Trimming creates no revision, because
+//! watchers see no change: a reader learns from `trimmed_to` which messages are no longer available.
 
 use conclave_types::{RoomUid, Timestamp};
 
@@ -12,9 +12,9 @@ use crate::keys::Keys;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Most messages of one room removed by one `Advance`, as many as it usually may.
+/// Maximum number of one room's messages that one `Advance` deletes. Equals the usual `Advance` limit.
 const STEP_MESSAGES: usize = 512;
-/// Most bytes of messages that one step reads over.
+/// Maximum bytes of messages that one step reads.
 const STEP_BYTES: usize = 4 << 20;
 
 pub(crate) fn trim(
@@ -38,7 +38,8 @@ pub(crate) fn trim(
     Ok(())
 }
 
-/// Takes messages out of the log until it exceeds nothing any more, or the step is large enough; returns their keys.
+/// Removes messages from the log's totals until the log is within its limits or the step is full. Returns the keys to
+/// delete.
 fn next_step(state: &State<'_>, room: RoomUid, log: &mut MessageLog, most: usize) -> Result<Vec<Vec<u8>>, TableError> {
     let (range, clock) = (state.keys.messages_after(room, log.trimmed_to), state.clock());
     let (mut doomed, mut bytes) = (Vec::new(), 0);

@@ -1,7 +1,7 @@
 //! Acknowledges deliveries.
 //!
-//! The delivery id (item, attempt) is the fence; time is the entry's, so every replica agrees.
-//! Invariant: an acked item is never delivered again.
+//! The delivery id (item, attempt) is the fencing token. Lease deadlines are compared with the log entry's time, so all
+//! replicas agree. Invariant: an acked item is never delivered again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -57,11 +57,12 @@ impl Apply for AckDeliveries {
     }
 }
 
-/// What was found out about deliveries that a command names.
+/// Result of checking the deliveries that a command lists.
 pub(crate) struct Judged {
-    /// One for each delivery of the command. Only the first of two that name the same one is [`DeliveryResult::Done`].
+    /// One result per delivery in the command. If a delivery is listed twice, only the first is
+    /// [`DeliveryResult::Done`].
     pub results: Vec<DeliveryResult>,
-    /// Those that count, with their leases.
+    /// The deliveries whose leases are still valid, as item number and lease.
     pub current: Vec<(u64, Held)>,
 }
 
@@ -80,7 +81,7 @@ impl Held {
         }
     }
 
-    /// Of the item as it was sent.
+    /// Returns the size of the item as it was sent.
     pub fn bytes(&self) -> usize {
         match self {
             Held::Alone(in_flight) => in_flight.bytes as usize,
@@ -110,7 +111,7 @@ impl Held {
         }
     }
 
-    /// Returns none for an item of a pack that is under no lease.
+    /// Returns the receive call that took the lease, or `None` for a packed item that is not leased.
     pub fn receiver(&self) -> Option<&Receiver> {
         match self {
             Held::Alone(in_flight) => Some(&in_flight.receiver),
@@ -125,7 +126,7 @@ impl Held {
     }
 }
 
-/// Judges deliveries before anything is changed. One that the queue never issued refuses them all.
+/// Checks all deliveries before anything is changed. Refuses the whole command if the queue never issued one of them.
 pub(crate) fn judge_all(state: &mut State<'_>, queue: &Queue, deliveries: &[DeliveryId]) -> Result<Judged, ApplyError> {
     let mut judged = Judged { results: Vec::with_capacity(deliveries.len()), current: Vec::new() };
     let mut settled = BTreeSet::new();
@@ -145,7 +146,7 @@ pub(crate) fn judge_all(state: &mut State<'_>, queue: &Queue, deliveries: &[Deli
 }
 
 enum Verdict {
-    /// It is out, and in time.
+    /// The delivery is in flight and its lease has not expired.
     Current(Held),
     Known(DeliveryResult),
     /// The queue never issued this delivery.
@@ -174,12 +175,12 @@ fn judge(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) -> Result<V
     if let Some(past) = queue.past_of_waiting(state, item)? {
         return Ok(against(past.attempts, DeliveryResult::Stale));
     }
-    // Acknowledged so long ago that it is forgotten, or gone another way.
+    // The record of the acknowledgement has expired, or the item was removed in another way.
     Ok(Verdict::Known(DeliveryResult::Stale))
 }
 
-/// Whoever holds the item. What is decoded is looked at first, and packs before what is stored of one item alone: most
-/// leases are young, and of packs.
+/// Returns the lease of an item, if any. Checks the cache first, then packs, then individual in-flight records, because
+/// most leases are recent and on packed items.
 fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
     if let Some(in_flight) = state.decoded_in_flight(room, number, item) {
@@ -192,7 +193,7 @@ fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>,
 }
 
 impl Queue {
-    /// What became of an item so far that waits in this queue, if it does.
+    /// Returns the delivery history of an item that is waiting in this queue, or `None` if there is no such item.
     fn past_of_waiting(&self, state: &mut State<'_>, number: u64) -> Result<Option<Past>, TableError> {
         if state.packed(self.room, self.number, number)?.is_some_and(|packed| packed.is_fresh()) {
             return Ok(Some(Past::default()));
@@ -212,7 +213,7 @@ impl Queue {
     }
 }
 
-/// Removes items that are acknowledged. Each pack is written once for those that follow one another.
+/// Removes acknowledged items. Consecutive items of the same pack cause only one write of that pack.
 fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)]) -> Result<(), TableError> {
     let pack_of = |held: &Held| match held {
         Held::Alone(_) => None,

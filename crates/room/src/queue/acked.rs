@@ -1,7 +1,8 @@
-//! What a queue remembers of acknowledgements, so that a repetition is told apart from a stale one.
+//! Records recent acknowledgements, so that a retried ack can be distinguished from a stale ack.
 //!
-//! One record is of a block of neighbouring items. They are mostly acknowledged in order and at their first attempt, so a
-//! record is a few bytes that many acknowledgements share. It is forgotten as a whole, long enough after the last of them.
+//! One record covers a block of consecutive item numbers. Most items are acknowledged in order and on the first
+//! attempt, so many acknowledgements share a record of a few bytes. The whole record expires a fixed time after its
+//! last acknowledgement.
 
 use conclave_types::Timestamp;
 use conclave_types::limits::ACKED_MEMORY_MS;
@@ -12,23 +13,23 @@ use crate::codec::{Reader, Record, Writer};
 use crate::keys::QueueTimer;
 use crate::state::State;
 
-/// Items of a block.
+/// Number of items in a block.
 const BLOCK_ITEMS: u64 = 128;
 
-/// The block that an item is of.
+/// Returns the number of the block that contains an item.
 pub(crate) fn block_of(item: u64) -> u64 {
     item / BLOCK_ITEMS
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AckedBlock {
-    /// Of the last acknowledgement.
+    /// Time of the last acknowledgement in this block.
     pub time: Timestamp,
-    /// Ascending; no two touch and have the same attempt.
+    /// Runs in ascending order. Adjacent runs with the same attempt are merged.
     runs: Vec<Run>,
 }
 
-/// Neighbours that were acknowledged at the same attempt, by their places in the block.
+/// Consecutive items that were acknowledged on the same attempt, as offsets in the block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Run {
     first: u8,
@@ -43,14 +44,14 @@ impl Run {
 }
 
 impl AckedBlock {
-    /// The attempt at which an item of this block was acknowledged, if it was.
+    /// Returns the attempt on which an item of this block was acknowledged, or `None` if it was not.
     pub fn attempt_of(&self, item: u64) -> Option<u32> {
         let place = place_of(item);
         let run = self.runs[..self.runs.partition_point(|run| run.first <= place)].last()?;
         (place < run.end()).then_some(run.attempt)
     }
 
-    /// Adds an item of this block. One that is there stays as it is.
+    /// Records the acknowledgement of an item of this block. An item that is already recorded keeps its attempt.
     pub fn add(&mut self, item: u64, attempt: u32, time: Timestamp) {
         self.time = self.time.max(time);
         if self.attempt_of(item).is_some() {
@@ -78,7 +79,7 @@ impl AckedBlock {
         self.time.plus_ms(ACKED_MEMORY_MS)
     }
 
-    /// Its items, which is block `block`.
+    /// Returns the acknowledged items and their attempts. `block` is the number of this block.
     #[cfg(test)]
     pub fn items(&self, block: u64) -> impl Iterator<Item = (u64, u32)> {
         (block * BLOCK_ITEMS..(block + 1) * BLOCK_ITEMS)
@@ -92,7 +93,7 @@ fn place_of(item: u64) -> u8 {
 
 impl Record for AckedBlock {
     const NAME: &'static str = "acked items";
-    /// 2: one for a block. 1 was of one item.
+    /// Version 2 has one record per block. Version 1 had one record per item.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -120,7 +121,7 @@ impl Record for AckedBlock {
 }
 
 impl Queue {
-    /// Remembers deliveries, items and attempts, that are acknowledged now.
+    /// Records the given (item, attempt) pairs as acknowledged at the current time.
     pub fn remember_acked(&mut self, state: &mut State<'_>, acked: &[(u64, u32)]) -> Result<(), TableError> {
         let clock = state.clock();
         for acked in acked.chunk_by(|(one, _), (next, _)| block_of(*one) == block_of(*next)) {

@@ -1,17 +1,17 @@
-//! How many items the queues of a shard hold, kept with the shard: whoever asks reads one record.
+//! Tracks the item counts of all queues of a shard in the shard header, so reading the totals takes one record.
 
 use super::{QueueHeader, Standing};
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 
-/// Items by where they stand, summed over queues.
+/// Number of items in each state, summed over queues.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
     pub ready: u64,
     pub leased: u64,
-    /// They wait for their time, or behind another of their group.
+    /// Items that are delayed or wait for an earlier item of their group.
     pub delayed: u64,
-    /// All items of queues that were made for the dead letters of others. They are in none of the above.
+    /// Items in automatically created dead-letter queues. The other counts exclude these items.
     pub dead: u64,
 }
 
@@ -30,7 +30,7 @@ impl Backlog {
         }
     }
 
-    /// The sum once a part of it has changed.
+    /// Returns the totals after one queue's counts changed from `before` to `now`.
     pub(crate) fn after(self, before: Backlog, now: Backlog) -> Backlog {
         let sum = |sum: u64, before: u64, now: u64| (sum + now).saturating_sub(before);
         Backlog {

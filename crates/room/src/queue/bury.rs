@@ -1,8 +1,8 @@
-//! Moves an item among the dead letters, in the commit that finds it dead.
+//! Moves an item to the dead-letter queue, in the same commit as its final failure.
 //!
-//! Dead letters are items of another queue of the room, so all that can be done with items can be done with them: they
-//! are browsed, received, moved back. The queue is made when it is needed, and never refuses one, whatever it may hold.
-//! A dead letter does not die again: it waits again where it is.
+//! A dead-letter queue is an ordinary queue of the room, so dead letters can be browsed, received and moved back. The
+//! queue is created on demand and accepts dead letters regardless of its limits. A dead letter is never dead-lettered
+//! again: after a failed delivery it stays in its queue.
 
 use conclave_types::{QueueName, Revision};
 
@@ -11,9 +11,9 @@ use crate::TableError;
 use crate::codec::damaged;
 use crate::state::State;
 
-/// What the default name of a queue's dead letters ends with.
+/// Suffix of the default name of a dead-letter queue.
 const SUFFIX: &str = ".dead";
-/// Most bytes of a queue's name.
+/// Maximum length of a queue name in bytes.
 const MAX_NAME_BYTES: usize = 128;
 
 impl Queue {
@@ -54,7 +54,7 @@ impl Queue {
         dead_letters.store_at(state, revision)
     }
 
-    /// Where this item goes when it dies; none if it cannot die.
+    /// Returns the dead-letter queue for this item, or `None` if the item cannot be dead-lettered.
     pub fn dead_letters(&self, state: &mut State<'_>, item: &Item) -> Result<Option<Queue>, TableError> {
         let name = dead_letter_name(&self.header)?;
         if item.dead.is_some() || name == self.header.name {
@@ -73,7 +73,7 @@ impl Queue {
     }
 }
 
-/// The queue that takes this one's dead letters.
+/// Returns the name of a queue's dead-letter queue.
 pub(crate) fn dead_letter_name(header: &QueueHeader) -> Result<QueueName, TableError> {
     match &header.settings.dead_letter_queue {
         Some(name) => Ok(name.clone()),
@@ -81,7 +81,7 @@ pub(crate) fn dead_letter_name(header: &QueueHeader) -> Result<QueueName, TableE
     }
 }
 
-/// The same where its settings name none.
+/// Returns the name of the dead-letter queue for a queue that does not configure one.
 pub(crate) fn default_dead_letter_name(of: &QueueName) -> Result<QueueName, TableError> {
     let name = of.as_str();
     let mut end = name.len().min(MAX_NAME_BYTES - SUFFIX.len());

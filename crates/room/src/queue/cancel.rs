@@ -1,4 +1,4 @@
-//! Cancels items that nobody holds. The messages that they were sent as may be sent anew.
+//! Cancels items that are not leased. Their message ids can then be used again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

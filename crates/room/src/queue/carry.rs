@@ -1,7 +1,8 @@
-//! Moves ready items to another queue, and dead letters back to where they died. Bodies move with them, in one commit.
+//! Moves ready items to another queue, or dead letters back to their original queues. The bodies move in the same
+//! commit.
 //!
-//! A queue that is named takes them as it takes a send: one that is closed or full refuses them all. Where dead letters go
-//! back by themselves, those stay whose queue is closed or has no room, and nothing is dropped for any.
+//! A named destination treats the move like a send: a closed or full queue refuses all items. In a redrive without a
+//! destination, a dead letter stays if its original queue is closed or full, and no item is dropped to make space.
 
 use conclave_types::{QueueName, Revision, RoomUid};
 
@@ -13,17 +14,17 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
-/// Items that stay which one redrive passes over.
+/// Maximum number of unmovable items that one redrive skips.
 const MAX_PASSED_OVER: usize = 1_024;
-/// Bytes of items after which one command moves no more.
+/// Limit on the item bytes that one command moves.
 const MAX_CARRIED_BYTES: usize = 1 << 20;
 
-/// Moves the first ready items behind the last of another queue.
+/// Moves the first ready items to the end of another queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MoveItems {
     pub room: RoomUid,
     pub queue: QueueName,
-    /// None: dead letters, each to where it died.
+    /// Destination queue. `None` moves each dead letter back to its original queue.
     pub to: Option<QueueName>,
     pub max_items: u32,
 }
@@ -57,17 +58,17 @@ impl Apply for MoveItems {
     }
 }
 
-/// What was moved, as one revision of the room.
+/// Result of a move. All moved items share one revision of the room.
 #[derive(Default)]
 struct Carried {
     moved: u64,
     revision: Option<Revision>,
-    /// Why nothing was, if it is a reason to refuse.
+    /// Reason to refuse the command, set only if no item was moved.
     refusal: Option<Refusal>,
 }
 
 impl Carried {
-    /// Moves an item behind the last of a queue that has room for it.
+    /// Moves one item to the end of `target`, which must have space for the item.
     fn take(
         &mut self,
         state: &mut State<'_>,
@@ -90,7 +91,7 @@ impl Carried {
     }
 }
 
-/// The first ready items to a queue that is named.
+/// Moves the first ready items to the named queue.
 fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usize) -> Result<Carried, ApplyError> {
     let (mut carried, mut bytes, mut reader) = (Carried::default(), 0, ItemReader::default());
     let mut drops = Budget::new(MAX_DROPS);
@@ -109,7 +110,7 @@ fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usi
     Ok(carried)
 }
 
-/// The first dead letters, each to where it died. What never died goes nowhere by itself.
+/// Moves the first dead letters back to their original queues. Skips items that are not dead letters.
 fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<Carried, TableError> {
     let (mut carried, mut bytes, mut reader) = (Carried::default(), 0, ItemReader::default());
     let mut looks = Budget::new(most + MAX_PASSED_OVER);
@@ -141,7 +142,7 @@ fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<
     Ok(carried)
 }
 
-/// A queue that takes items, made if it is missing: the one that a letter died in may be gone.
+/// Opens a destination queue, and creates it if missing, because a dead letter's original queue may have been deleted.
 fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
     let target = Queue::find_or_begin(state, room, name)?;
     match target.header.settings.state {
@@ -151,10 +152,10 @@ fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result
 }
 
 impl Queue {
-    /// Puts an item of another queue behind the last of this one.
+    /// Appends an item from another queue to this queue.
     fn take_over(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|lives| state.clock().plus_ms(lives));
-        // Its time to live goes on; a dead letter that is to be tried again gets a new one.
+        // A moved item keeps its expiry time. A redriven dead letter gets a new expiry time.
         let (group, expires) = match item.dead {
             Some(dead) => (dead.group, kept_to),
             None => (item.group, item.expires.into_iter().chain(kept_to).min()),

@@ -1,4 +1,4 @@
-//! Makes queues, and changes what they do.
+//! Creates queues and changes their settings.
 
 use conclave_types::{QueueName, RoomUid};
 
@@ -36,7 +36,7 @@ impl Apply for ConfigureQueue {
         if queue.header.settings.dead_letter_queue.as_ref() == Some(name) {
             return Err(Refusal::SameQueue.into());
         }
-        // It may hand out what it did not before, also to those who held as much as they could.
+        // The new settings may allow deliveries that were blocked, including to consumers at their limit.
         queue.wake();
         if queue.header.settings.most_for_one() > most_before {
             state.emit(Effect::ConsumersFreed { room, queue: name.clone() });

@@ -1,10 +1,10 @@
-//! What each consumer of a queue holds.
+//! Tracks the leases of each consumer of a queue.
 //!
-//! A consumer that holds something has a record that says how much it holds, and where among the items. So an event of a
-//! consumer costs as much as the consumer holds, however much others do.
+//! A consumer with leases has a record with the number of leases and the ranges of their item numbers. So the cost of a
+//! consumer event depends only on that consumer's leases, not on those of other consumers.
 //!
-//! At feature level 1 the record does not say where. Once the level has risen, the first look at such a record adds that
-//! to all records of the queue.
+//! At feature level 1 the record has no ranges. After the level is raised, the first access to such a record adds the
+//! ranges to all consumer records of the queue.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,22 +19,23 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::state::{State, load};
 use crate::{Effect, TableError, Tables};
 
-/// A consumer that holds something.
+/// Stored state of a consumer that holds at least one lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerRecord {
     pub leased: u64,
     /// Time of the last receive. At feature level 1, no further field is set.
     pub last_lease: Timestamp,
-    /// Ends of its last leases that expired, beside those that it still holds.
+    /// Deadlines and durations of the consumer's most recently expired leases.
     pub losses: LeaseEnds,
-    /// The [suspect](super::suspects) that one of its receive calls holds.
+    /// The [suspect](super::suspects) item that one of the consumer's receive calls holds.
     pub suspect: Option<u64>,
-    /// Ranges that cover the items that it holds. Empty if it took them at feature level 1.
+    /// Ranges that cover the numbers of the leased items. Empty if the leases were taken at feature level 1.
     pub items: ItemRanges,
 }
 
 impl ConsumerRecord {
-    /// Returns where the consumer's leases are. They may be anywhere if the record does not say it.
+    /// Returns ranges of item numbers that cover the consumer's leases. If the record has no ranges, returns one range
+    /// that covers all leased items.
     pub fn ranges(&self, header: &QueueHeader) -> Vec<Range<u64>> {
         if self.items.is_empty() {
             std::iter::once(header.leased_from..header.last_item + 1).collect()
@@ -43,14 +44,15 @@ impl ConsumerRecord {
         }
     }
 
-    /// Returns whether the consumer may receive a suspect beside what it holds: never on a stream. A receive call may be of
-    /// any worker that uses the name, so it may if no other call holds one.
+    /// True if the consumer may receive a suspect item in addition to its current leases. A stream never may. A receive
+    /// call may unless another call holds a suspect, because the calls can come from different workers that share the
+    /// name.
     pub fn may_receive_suspect(&self, is_stream: bool) -> bool {
         !is_stream && self.suspect.is_none()
     }
 }
 
-/// Items are numbered from 1 on.
+/// Marks the absence of an item. Item numbers start at 1.
 const NO_ITEM: u64 = 0;
 
 impl Record for ConsumerRecord {
@@ -88,7 +90,7 @@ impl Queue {
         state.overlay.put(state.keys.consumer(self.room, self.number, consumer), record.encode());
     }
 
-    /// As [`Self::consumer`]. From feature level 2 on, the record says where the consumer's leases are.
+    /// Like [`Self::consumer`], but from feature level 2 on first adds the item ranges if the record lacks them.
     fn indexed_consumer(&self, state: &mut State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
         let record = self.consumer(state, consumer)?;
         if state.level < FeatureLevel(2) || record.as_ref().is_none_or(|record| !record.items.is_empty()) {
@@ -98,7 +100,7 @@ impl Queue {
         self.consumer(state, consumer)
     }
 
-    /// Writes into the records of all consumers where their leases are.
+    /// Writes the ranges of leased item numbers into the records of all consumers.
     fn index_leases(&self, state: &mut State<'_>) -> Result<(), TableError> {
         let mut consumers: BTreeMap<String, ItemRanges> = BTreeMap::new();
         for (item, _, held) in self.all_leases(state)? {
@@ -112,7 +114,7 @@ impl Queue {
         Ok(())
     }
 
-    /// What a consumer holds.
+    /// Returns the number of leases that a consumer holds.
     pub fn held_by(&self, state: &State<'_>, consumer: &str) -> Result<u64, TableError> {
         Ok(self.consumer(state, consumer)?.map_or(0, |record| record.leased))
     }
@@ -165,7 +167,7 @@ impl Queue {
         }
         let (queue, consumer) = (self.header.name.clone(), consumer.to_owned());
         state.emit(Effect::ConsumerFreed { room: self.room, queue, consumer });
-        // All of them may have waited at the queue's limit.
+        // Any consumer may have been blocked by the queue's in-flight limit.
         self.wake();
         self.header.remove_leased(count)
     }

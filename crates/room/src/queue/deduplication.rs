@@ -1,4 +1,4 @@
-//! Messages that were sent before: recognised by the id that their sender gave them, for as long as the queue remembers.
+//! Detects duplicate sends by the sender's message id, within the queue's deduplication window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
 impl Queue {
-    /// The item that a message became, if it is remembered.
+    /// Returns the number of the item sent with this message id, if the id is still in the deduplication window.
     pub fn sent_before(&self, state: &State<'_>, message: &[u8]) -> Result<Option<u64>, TableError> {
         let record: Option<SentMessage> =
             load(&state.overlay, &state.keys.sent_message(self.room, self.number, message))?;
@@ -29,7 +29,7 @@ impl Queue {
         let forget_at = state.clock().plus_ms(window);
         let key = state.keys.sent_message(self.room, self.number, message);
         if let Some(SentMessage { forget_at, .. }) = load(&state.overlay, &key)? {
-            // Over, and not forgotten yet.
+            // The previous record for this id has expired but was not deleted yet.
             state.overlay.delete(state.keys.forget_message(self.room, self.number, forget_at, message));
         }
         state.overlay.put(key, SentMessage { item, forget_at }.encode());
@@ -38,9 +38,10 @@ impl Queue {
         Ok(())
     }
 
-    /// Forgets the messages that items were sent as, given with when each was sent: they may be sent anew.
+    /// Deletes the message ids of the given items, which are grouped by send time, so the ids can be used again.
     ///
-    /// A message is found by when it is to be forgotten, so one stays known whose queue was given another window since.
+    /// An id is looked up by its expiry time, so the id is not deleted if the deduplication window changed after the
+    /// send.
     pub fn forget_sent(
         &mut self,
         state: &mut State<'_>,
@@ -65,7 +66,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Forgets messages whose time is over, earliest first.
+    /// Deletes expired message ids, earliest first.
     pub fn forget_messages(
         &mut self,
         state: &mut State<'_>,

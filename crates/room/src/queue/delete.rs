@@ -1,8 +1,8 @@
-//! Deletes a queue that holds nothing: its name is free at once.
+//! Deletes an empty queue. The name is free immediately.
 //!
-//! What is remembered of its acknowledgements and messages goes as it would have gone, and the header with the last of
-//! it. Until then those who follow the room and come back are told of the deletion.
-//! Invariants: a queue's number is never used again, and a delivery that it issued fits no item of another queue.
+//! The queue's records of acknowledgements and message ids expire as usual, and the header is removed with the last of
+//! them. Until then, watchers that reconnect to the room are notified of the deletion. Invariants: a queue's number is
+//! never reused, and a delivery id of a deleted queue never matches an item of a later queue.
 
 use conclave_types::limits::ACKED_MEMORY_MS;
 use conclave_types::{QueueName, RoomUid};
@@ -48,18 +48,18 @@ impl Apply for DeleteQueue {
         for timer in [QueueTimer::Leases, QueueTimer::Delayed, QueueTimer::Expiry] {
             queue.forget_timer(state, timer);
         }
-        // The end of its own life, if nothing is remembered for longer.
+        // Keep the deleted queue's header at least until this timer fires.
         queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACKED_MEMORY_MS));
         state.emit(Effect::QueueDeleted { room, queue: name.clone() });
         Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
     }
 }
 
-/// The queue that was made for its dead letters stays, for none now, and counts from now on: else a room could hold any
-/// number of them. Returns whether there is one.
+/// Makes the automatic dead-letter queue of a deleted queue count towards the room's queue limit. Otherwise a room
+/// could accumulate any number of such queues. Returns true if there was such a queue.
 fn count_its_dead_letters(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<bool, TableError> {
     let heir = default_dead_letter_name(name)?;
-    // A long name that ends so is its own.
+    // A name of maximum length that ends in `.dead` is its own default dead-letter name.
     if heir == *name {
         return Ok(false);
     }

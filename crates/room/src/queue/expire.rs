@@ -1,4 +1,4 @@
-//! What time does to a queue: leases end, delays and lives are over, acknowledgements and messages are forgotten.
+//! Handles a queue's timers: ends delays, and expires leases, items, acknowledgement records and message ids.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -19,26 +19,27 @@ use crate::keys::{Keys, QueueNumber, QueueTimer};
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// How close the looks through one queue's leases, or its other indexes of time, may follow each other: each look costs
-/// an entry and perhaps a thousand reads, and nobody is promised the millisecond.
+/// Minimum interval between two scans of a queue's leases or of another time index. Each scan costs a log entry and
+/// perhaps a thousand reads, and deadlines are not guaranteed to the millisecond.
 const SPACING_MS: u64 = 20;
 
-/// When to look at an index of time again whose head stands at `head`.
+/// Returns the time of the next scan of a time index whose earliest deadline is `head`.
 fn next_look(head: Timestamp, clock: Timestamp) -> Timestamp {
     if head <= clock { head } else { head.max(clock.plus_ms(SPACING_MS)) }
 }
 
-/// What of an index of time is over.
+/// Entries of a time index whose deadlines have passed.
 #[derive(Default)]
 pub(crate) struct Over {
-    /// As they are stored, earliest first, each with its time.
+    /// Deadline, key and value of each entry, earliest first.
     pairs: VecDeque<(Timestamp, Bytes, Bytes)>,
-    /// When to look again, once all were taken.
+    /// Time of the next scan. Only valid after all entries were taken.
     pub next: Option<Timestamp>,
 }
 
 impl Over {
-    /// The next pair; none once the budget is spent. Whoever takes one spends what it costs.
+    /// Returns the next key and value, or `None` once the budget is spent. The caller charges the budget for each
+    /// entry.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
         let (time, key, value) = self.pairs.pop_front()?;
         if budget.left() == 0 {
@@ -50,7 +51,7 @@ impl Over {
     }
 }
 
-/// What of an index of time is over, as far as the budget may go; and when to look at it again.
+/// Returns the due entries of a time index, up to the budget, and the time of the next scan.
 pub(crate) fn over_by_now(
     state: &State<'_>,
     range: &Range<Vec<u8>>,
@@ -70,12 +71,12 @@ pub(crate) fn over_by_now(
     Ok(over)
 }
 
-/// Where the index of time begins to be read when its entry fires: its head was not looked at before.
+/// Returns the time from which to scan an index when its timer fires. The timer may be set up to `SPACING_MS` late.
 pub(crate) fn first_look(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
 
-/// Handles one due entry of a queue. Says whether participants can see what it did; that is then part of `revision`.
+/// Handles one fired timer of a queue. Returns true if participants can see a change, which is then part of `revision`.
 pub(crate) fn fire(
     state: &mut State<'_>,
     timer: QueueTimer,
@@ -115,16 +116,16 @@ pub(crate) fn fire(
 }
 
 struct Leases {
-    /// Leases that expired, as far as the budget goes.
+    /// Expired leases, up to the budget.
     over: Vec<LostLease>,
     /// The lowest item that stays in flight.
     first_left: Option<u64>,
-    /// When to look again.
+    /// Time of the next scan for expired leases.
     next_end: Option<Timestamp>,
 }
 
 impl Queue {
-    /// Puts items whose lease is over back to their place.
+    /// Ends expired leases and handles their items as failed deliveries.
     fn end_leases(
         &mut self,
         state: &mut State<'_>,
@@ -147,7 +148,7 @@ impl Queue {
         Ok(is_seen)
     }
 
-    /// Looks through all leases: there are few.
+    /// Scans all leases of the queue for expired ones. A queue has few leases.
     fn look_through(&self, state: &State<'_>, budget: &mut Budget) -> Result<Leases, TableError> {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
@@ -174,14 +175,15 @@ impl Queue {
         Ok(leases)
     }
 
-    /// Items in flight, in their order, with the last moments of their leases.
+    /// Returns all in-flight items in item order, with their lease deadlines.
     pub fn all_leases(&self, state: &State<'_>) -> Result<Vec<(u64, Timestamp, Held)>, TableError> {
         let items = self.header.leased_from..self.header.last_item + 1;
         let first_pack = first_pack_of(items.start);
         self.leases_among(state, items, first_pack)
     }
 
-    /// As [`Self::all_leases`], for the items of a range. None of them lies in a pack before `first_pack`.
+    /// Like [`Self::all_leases`], for a range of items. No item of the range may be in a pack that begins before
+    /// `first_pack`.
     pub fn leases_among(
         &self,
         state: &State<'_>,
@@ -210,7 +212,7 @@ impl Queue {
         Ok(leases)
     }
 
-    /// Items whose time has come are ready.
+    /// Makes delayed items ready once their delay has ended.
     fn end_delays(
         &mut self,
         state: &mut State<'_>,
@@ -241,7 +243,7 @@ impl Queue {
         Ok(is_seen)
     }
 
-    /// Items whose life is over go, but for those that a receiver holds: they go when it gives them back.
+    /// Deletes items whose time to live has ended. A leased item is deleted only when its delivery fails.
     fn end_lives(
         &mut self,
         state: &mut State<'_>,
@@ -256,7 +258,7 @@ impl Queue {
             let item = self.item(state, number)?;
             budget.spend_item(item.item.len());
             match self.leave(state, number, &item)? {
-                // Its receiver has it; whoever gives it back finds that its life is over.
+                // The item is leased. Its expiry is checked again if the delivery fails.
                 Left::InFlight => state.overlay.delete(key.into()),
                 Left::Waiting(_) => {
                     self.remove(state, number, &item)?;
@@ -272,7 +274,7 @@ impl Queue {
         Ok(expired > 0)
     }
 
-    /// Forgets acknowledgements that are old enough, in the order of their blocks, up to the first that is not.
+    /// Deletes expired acknowledgement blocks in order, and stops at the first block that has not expired.
     fn forget_acked(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<(), TableError> {
         let clock = state.clock();
         let range = Keys::items_from(state.keys.acked(self.room, self.number, self.header.acked_from));

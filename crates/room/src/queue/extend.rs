@@ -1,4 +1,4 @@
-//! Extends leases: a consumer that needs longer says so. Participants see nothing of it.
+//! Extends leases for a consumer that needs more time. An extension is not visible to other participants.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub struct ExtendLeases {
     pub room: RoomUid,
     pub queue: QueueName,
     pub deliveries: Vec<DeliveryId>,
-    /// 0 for the queue's.
+    /// Lease duration, or 0 for the queue's default.
     pub lease_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Takes back deliveries that led to nothing: a consumer gives them back or rejects them, or their lease has ended.
+//! Handles failed deliveries: the consumer nacked or rejected them, or their leases expired.
 
 use conclave_types::{DeliveryId, QueueName, Revision, RoomUid, Timestamp};
 
@@ -9,8 +9,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
-/// Minimum delay of an item whose consumer was lost. The items behind it are delivered first, even if the queue has no
-/// backoff.
+/// Minimum delay of an item whose consumer crashed. Later items are delivered first, even if the queue has no backoff.
 const LOST_WAIT_MS: u64 = 1_000;
 
 /// Returns deliveries that failed to their queue.
@@ -19,11 +18,11 @@ pub struct NackDeliveries {
     pub room: RoomUid,
     pub queue: QueueName,
     pub deliveries: Vec<DeliveryId>,
-    /// How long the items wait; none for what the queue does with failures.
+    /// Delay before redelivery, or `None` for the queue's backoff.
     pub delay_ms: Option<u64>,
-    /// The items are no use to anybody: dead letters at once.
+    /// Dead-letters the items immediately, because no consumer can process them.
     pub reject: bool,
-    /// Nobody tried them: these deliveries do not count as attempts.
+    /// The consumer did not try to process the items, so the deliveries do not count as attempts.
     pub release: bool,
     pub reason: String,
 }
@@ -60,7 +59,7 @@ impl Apply for NackDeliveries {
     }
 }
 
-/// How a delivery failed, and how long the item is to wait.
+/// Cause of a failed delivery, and the delay before redelivery.
 pub(crate) struct Failed {
     pub kind: FailureKind,
     pub reason: String,
@@ -68,7 +67,7 @@ pub(crate) struct Failed {
 }
 
 impl Queue {
-    /// Puts an item whose delivery failed back where it waits, or among the dead letters. Its lease has been ended.
+    /// Requeues or dead-letters an item whose delivery failed. The caller has already ended the lease.
     pub fn take_back(
         &mut self,
         state: &mut State<'_>,
@@ -81,7 +80,8 @@ impl Queue {
         let InFlight { consumer, is_special, mut past, .. } = in_flight;
         let Failed { kind, reason, delay_ms } = failed;
         let kind = match kind {
-            // Counts now and then, or an item that is never isolated would be retried forever.
+            // Count an occasional shared loss as an attempt. Otherwise an item that is never isolated would be retried
+            // forever.
             FailureKind::SharedLoss if past.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
             kind => kind,
         };
@@ -122,7 +122,8 @@ impl Queue {
         self.wait_again(state, number, priority, wait_ms, &past)
     }
 
-    /// Puts an item back that its consumer did not try: the delivery is none of its attempts, and it does not die of it.
+    /// Requeues an item that its consumer did not try to process. The delivery does not count as an attempt and never
+    /// dead-letters the item.
     fn put_back(
         &mut self,
         state: &mut State<'_>,

@@ -1,4 +1,4 @@
-//! A queue's header: its settings, and sums over its items.
+//! Defines a queue's header, which holds the queue's settings and item counters.
 
 use conclave_types::{QueueName, Revision, Timestamp};
 
@@ -15,7 +15,7 @@ pub const PRIORITIES: usize = 10;
 pub(crate) struct QueueHeader {
     pub name: QueueName,
     pub create_time: Timestamp,
-    /// The revision that made the queue.
+    /// The revision at which the queue was created.
     pub revision: Revision,
     /// The revision of the last change that participants can see.
     pub changed: Revision,
@@ -24,37 +24,38 @@ pub(crate) struct QueueHeader {
     pub last_item: u64,
     /// Bytes of all items as they were sent.
     pub bytes: u64,
-    /// What is ready and has a key that says so, by priority.
+    /// Ready items that have their own key in the ready index, by priority.
     pub levels: [Level; PRIORITIES],
-    /// What waits for its first delivery in packs, of which the first begins at this number or later.
+    /// Never-delivered items in packs. `from` is a lower bound for the first item number of those packs.
     pub fresh: Level,
     pub leased: u64,
-    /// Items that wait for their time.
+    /// Number of items whose delay has not ended.
     pub delayed: u64,
     /// Delayed items that a consumer without deliveries may receive earlier, in delivery order.
     pub suspects: Vec<Suspect>,
-    /// Items that wait behind another of their group.
+    /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,
-    /// No item with a lower number is in flight, or remembered as acked. Scans begin there, instead of passing over
-    /// everything that was deleted before.
+    /// Lower bounds for in-flight items and for acknowledgement records. Scans begin at these bounds to skip the
+    /// tombstones of deleted records.
     pub leased_from: u64,
     pub acked_from: u64,
-    /// When the queue's due entry of each timer stands.
+    /// Deadline of the queue's due entry for each kind of timer.
     pub timers: [Option<Timestamp>; QueueTimer::ALL.len()],
     pub totals: QueueTotals,
     pub meter: Meter,
     pub standing: Standing,
 }
 
-/// What a queue is to its room. The numbers are stored.
+/// Status of a queue within its room. The numbers are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It counts for the room's limit.
+    /// The queue counts towards the room's queue limit.
     #[default]
     Counted = 0,
-    /// It was made for the dead letters of another, under its default name, and does not count.
+    /// The queue was created automatically, under the default name, for another queue's dead letters. It does not count
+    /// towards the room's queue limit.
     Beside = 1,
-    /// Its name is free. It goes with the last that is remembered of it.
+    /// The queue is deleted and its name is free. The header is removed when the queue's last record expires.
     Deleted = 2,
 }
 
@@ -62,25 +63,25 @@ pub(crate) enum Standing {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Level {
     pub count: u64,
-    /// None of them has a lower number.
+    /// Lower bound for the numbers of these items.
     pub from: u64,
 }
 
-/// What happened to a queue's items since it was made.
+/// Counters of item events since the queue was created.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueTotals {
     pub sent: u64,
-    /// Sends that were recognised by the id of their message.
+    /// Sends that were detected as duplicates by their message id.
     pub duplicates: u64,
-    /// Deliveries, the repeated ones too.
+    /// Deliveries, including redeliveries.
     pub delivered: u64,
     pub acked: u64,
-    /// Deliveries that failed: their lease ended, or the consumer gave them back.
+    /// Deliveries that failed because the lease expired or the consumer nacked them.
     pub failed: u64,
     pub dead: u64,
     /// Items whose time to live ended.
     pub expired: u64,
-    /// Items that went to make room.
+    /// Items that were dropped to make space in a full queue.
     pub dropped: u64,
     /// Items that were cancelled, purged or moved away.
     pub removed: u64,
@@ -93,7 +94,7 @@ impl QueueTotals {
     }
 }
 
-/// What is counted to tell rates.
+/// Event counts from which rates are computed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Flow {
     pub sent: u64,
@@ -101,7 +102,7 @@ pub(crate) struct Flow {
     pub acked: u64,
 }
 
-/// Flow of the present and of the last stretch of time, on the applied clock: two numbers instead of a history.
+/// Event counts of the current and the previous time window on the applied clock. No longer history is stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Meter {
     stretch: u64,
@@ -109,7 +110,7 @@ pub(crate) struct Meter {
     last: Flow,
 }
 
-/// Long enough to be steady, short enough to be news.
+/// Length of a rate window: long enough for stable rates, and short enough for recent ones.
 pub(crate) const METER_MS: u64 = 10_000;
 
 impl Meter {
@@ -123,7 +124,7 @@ impl Meter {
         &mut self.present
     }
 
-    /// The flow of the last whole stretch.
+    /// Returns the event counts of the last complete window.
     pub fn last_at(mut self, clock: Timestamp) -> Flow {
         self.at(clock);
         self.last
@@ -159,13 +160,13 @@ impl QueueHeader {
         self.levels.iter().map(|level| level.count).sum::<u64>() + self.fresh.count
     }
 
-    /// Priorities that have ready items with keys, the highest first.
+    /// Returns the priorities that have items in the ready index, highest first.
     pub fn used_levels(&self) -> impl DoubleEndedIterator<Item = (u8, &Level)> {
         let levels = self.levels.iter().enumerate().rev().filter(|(_, level)| level.count > 0);
         levels.map(|(priority, level)| (priority as u8, level))
     }
 
-    /// All items, whatever their state.
+    /// Returns the number of items in all states.
     pub fn items(&self) -> u64 {
         self.ready() + self.leased + self.delayed + self.grouped
     }
@@ -217,7 +218,8 @@ fn less(from: u64, count: u64, why: &str) -> Result<u64, TableError> {
 
 impl Record for QueueHeader {
     const NAME: &'static str = "queue header";
-    /// 2: says when it was last changed. 3: settings, priorities, delays, groups, totals.
+    /// Version 2 added the revision of the last change. Version 3 added settings, priorities, delays, groups and
+    /// totals.
     const VERSION: u8 = 3;
 
     fn write(&self, writer: &mut Writer) {
@@ -239,7 +241,7 @@ impl Record for QueueHeader {
         ] {
             writer.varint(number);
         }
-        // Most queues have one priority.
+        // Write only the priorities in use. Most queues use just one.
         let used = |(_, level): &(usize, &Level)| **level != Level::default();
         writer.u8(self.levels.iter().enumerate().filter(used).count() as u8);
         for (priority, level) in self.levels.iter().enumerate().filter(used) {
@@ -254,7 +256,7 @@ impl Record for QueueHeader {
         for flow in [self.meter.present, self.meter.last] {
             [flow.sent, flow.delivered, flow.acked].iter().for_each(|count| writer.varint(*count));
         }
-        // Said of few; it was not always.
+        // These trailing fields are optional: few queues need them, and older records lack them.
         if self.standing != Standing::Counted || !self.suspects.is_empty() {
             writer.u8(self.standing as u8);
         }

@@ -1,4 +1,4 @@
-//! The records of one item: what was sent and where it stands. What became of its deliveries is its [`story`](super::story).
+//! Defines the records of one item: its content and its state. The delivery history is in [`story`](super::story).
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Sequence, SessionId, Timestamp};
@@ -7,24 +7,24 @@ use super::story::{DeadLetter, Past};
 use crate::codec::{Reader, Record, Writer, varint_bytes};
 use crate::{Receiver, TableError};
 
-/// An item as it was sent. Written once, if it does not lie in a [pack](super::pack).
+/// Stored content and options of an item. Written once, and only for an item that is not in a [pack](super::pack).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Item {
     pub sender: ParticipantName,
     pub send_time: Timestamp,
-    /// The revision of the command that put it into this queue.
+    /// The revision of the command that added the item to this queue.
     pub revision: Revision,
     pub priority: u8,
-    /// It lives up to, not including, this moment.
+    /// Time at which the item expires.
     pub expires: Option<Timestamp>,
     pub group: Option<Bytes>,
-    /// How it came to be a dead letter.
+    /// Origin and failure history, if the item is a dead letter.
     pub dead: Option<DeadLetter>,
     pub item: Bytes,
 }
 
 impl Item {
-    /// More than a body belongs to it, so its record is read when it goes.
+    /// True if the item has a priority, an expiry time or a group, so removing the item requires reading its record.
     pub fn is_special(&self) -> bool {
         self.priority != 0 || self.expires.is_some() || self.group.is_some()
     }
@@ -40,7 +40,8 @@ const HAS_DEAD_LETTER: u8 = 4;
 
 impl Record for Item {
     const NAME: &'static str = "item";
-    /// 2: priority, time to live, group, story of a dead letter. 3: none that is fresh, those are in packs.
+    /// Version 2 added priority, time to live, group and dead-letter history. Since version 3, never-delivered items
+    /// without options are stored in packs instead.
     const VERSION: u8 = 3;
 
     fn write(&self, writer: &mut Writer) {
@@ -77,7 +78,7 @@ impl Record for Item {
         })
     }
 
-    /// Exact for an item that asks for nothing.
+    /// Estimates the encoded size. The estimate is exact for an item without options.
     fn expected_bytes(&self) -> usize {
         const PRIORITY_AND_FLAGS: usize = 2;
         let sender = self.sender.as_bytes().len();
@@ -86,21 +87,21 @@ impl Record for Item {
     }
 }
 
-/// An item that a receiver holds.
+/// Stored state of a leased item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct InFlight {
-    /// The last moment at which an acknowledgement counts.
+    /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
     /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
     pub loss_mark: LossMark,
-    /// More than a body belongs to the item.
+    /// True if the item has a priority, an expiry time or a group.
     pub is_special: bool,
-    /// Of the item as it was sent.
+    /// Size of the item as it was sent.
     pub bytes: u64,
-    /// With this attempt, which has not failed yet.
+    /// Delivery history, including the current attempt.
     pub past: Past,
 }
 
@@ -114,13 +115,13 @@ impl InFlight {
     }
 }
 
-/// Mark on a lease that tells how its delivery fails if the lease ends. The numbers are stored. Feature level 1 only
-/// knows 0.
+/// Mark on a lease that determines the kind of failure recorded if the lease ends without an ack. The numbers are
+/// stored. Feature level 1 only uses 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum LossMark {
     #[default]
     Unmarked = 0,
-    /// The client disconnected, and the item of this delivery is the cause if it crashed.
+    /// The client disconnected. If the client crashed, this delivery's item is the cause.
     Lost = 1,
     /// The client disconnected while its consumer held several deliveries.
     SharedLoss = 2,
@@ -134,12 +135,12 @@ const RECEIVER_CONSUMER: u8 = 4;
 const RECEIVER_KIND: u8 = 0x0f;
 const LOSS_MARK: u8 = 0x70;
 const LOSS_MARK_SHIFT: u32 = 4;
-/// The duration of the lease follows.
+/// Flag that is set if the lease duration follows this byte.
 const HAS_LEASE_MS: u8 = 0x80;
 
 impl Record for InFlight {
     const NAME: &'static str = "in-flight item";
-    /// 2: size, kind of item, failures.
+    /// Version 2 added the item's size, the `is_special` flag and the failures.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -161,7 +162,7 @@ impl Record for InFlight {
     }
 }
 
-/// Writes who holds a lease, its loss mark and its duration.
+/// Writes the receiver, the loss mark and the duration of a lease.
 pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms: u64, writer: &mut Writer) {
     let kind = match receiver {
         Receiver::Unnamed => RECEIVER_UNNAMED,
@@ -212,7 +213,7 @@ pub(super) fn read_receiver(reader: &mut Reader) -> Result<(Receiver, LossMark, 
     Ok((receiver, loss_mark, lease_ms))
 }
 
-/// Until when an item waits for its time.
+/// Time at which a delayed item becomes ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DelayedUntil(pub Timestamp);
 
@@ -228,10 +229,10 @@ impl Record for DelayedUntil {
     }
 }
 
-/// Items of a group are delivered one after the other: the value of a group that has some.
+/// Stored state of a non-empty group. The items of a group are delivered one at a time, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ItemGroup {
-    /// The one that is ready, in flight or delayed; all others wait behind it.
+    /// The group's only item that is ready, in flight or delayed. All other items wait for this item.
     pub head: u64,
 }
 
@@ -247,7 +248,7 @@ impl Record for ItemGroup {
     }
 }
 
-/// A message that was sent, remembered by its id.
+/// Deduplication record for a message id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SentMessage {
     pub item: u64,

@@ -1,6 +1,7 @@
-//! A bounded list of ranges that covers a set of items.
+//! A bounded list of ranges that covers a set of item numbers.
 //!
-//! If a set needs too many ranges, the two with the smallest gap become one. So the list may cover other items too.
+//! If a set needs too many ranges, the two ranges with the smallest gap are merged. So the list may also cover items
+//! outside the set.
 
 use std::ops::Range;
 
@@ -56,13 +57,13 @@ impl ItemRanges {
         }
     }
 
-    /// Makes a range and the next one a single range.
+    /// Merges the range at `index` with the next range.
     fn join(&mut self, index: usize) {
         let next = self.0.remove(index + 1);
         self.0[index].end = next.end;
     }
 
-    /// Writes each range as the distance from the one before, and its length.
+    /// Writes each range as its distance from the previous range and its length.
     pub fn write(&self, writer: &mut Writer) {
         self.0.iter().fold(0, |before, range| {
             writer.varint(range.start - before);

@@ -1,14 +1,14 @@
 //! Leases ready items to a receiver, by priority and oldest first.
 //!
-//! The same receive sent again gets what it still holds, with the same attempts: nothing is delivered twice because a
-//! reply was lost. A receive is known by its session and sequence, or by its request id; one with a request id is
-//! always looked up, because its outcome (which holds bodies) is not kept elsewhere.
-//! Invariant: an item has at most one lease, and each lease of it a higher attempt.
+//! A retried receive gets the deliveries that it still holds, with the same attempt numbers, so a lost reply causes no
+//! second delivery. A receive is identified by its session and sequence number, or by its request id. A receive with a
+//! request id is always looked up in the in-flight records, because its outcome contains bodies and is not stored.
+//! Invariant: an item has at most one lease, and each new lease has a higher attempt number.
 //!
-//! A receive that takes (at most once) leases nothing: what it is given is gone.
+//! A receive with `take` (at most once) creates no lease and deletes the delivered items.
 //!
-//! A stream whose consumer holds no delivery is given the next [suspect](super::suspects), and no other item with it. So
-//! is a receive call, unless another receive call of the consumer holds a suspect.
+//! A stream whose consumer holds no delivery gets the next [suspect](super::suspects), without any other item. The same
+//! applies to a receive call, unless another receive call of the consumer holds a suspect.
 
 use std::sync::Arc;
 
@@ -26,13 +26,13 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveredItem, Outcome, Receiver, TableError, TableReads};
 
-/// Bytes of items after which a lease takes no more; a single item always fits. With headers and failures the answer stays
-/// below the 4 MiB that gRPC clients read by default. All replicas must use the same value.
+/// Limit on the item bytes in one lease, except that a single item always fits. With headers and failure histories, the
+/// response stays below the default 4 MiB limit of gRPC clients. All replicas must use the same value.
 const MAX_LEASE_BYTES: usize = 704 << 10;
-/// The same for a call, from level 2 on. Who takes large items one call at a time would otherwise be slower than who sends
-/// them.
+/// Limit on the item bytes in one lease for a unary call, from feature level 2 on. With the lower limit, a consumer
+/// that receives large items call by call would be slower than the sender.
 const MAX_CALL_BYTES: usize = 2 << 20;
-/// Items whose life is over that one lease removes on its way; the rest is the timer's.
+/// Maximum number of expired items that one lease command deletes. The expiry timer deletes the rest.
 const MAX_EXPIRED: usize = 256;
 
 /// Leases ready items to a consumer. Proposed by the host for the consumer.
@@ -42,15 +42,16 @@ pub struct LeaseItems {
     pub queue: QueueName,
     pub create: bool,
     pub max_items: u32,
-    /// 0 for the queue's.
+    /// Lease duration, or 0 for the queue's default.
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
-    /// A receive that is sent again: what `receiver` still holds leased is returned first, with the same attempts.
+    /// True for a retried receive. Deliveries that `receiver` still holds are returned first, with the same attempt
+    /// numbers.
     pub again: bool,
-    /// At most once: what is delivered is gone.
+    /// Requests at-most-once delivery: the delivered items are deleted immediately.
     pub take: bool,
-    /// Most deliveries that the consumer may hold with these; 0 for no such bound.
+    /// Maximum number of deliveries that the consumer may hold, including the new ones. 0 means no limit.
     pub window: u32,
 }
 
@@ -82,7 +83,7 @@ impl LeaseItems {
         }
     }
 
-    /// How many it may be given.
+    /// Returns the maximum number of items that this command may deliver.
     fn most(&self, state: &State<'_>, queue: &Queue) -> Result<usize, TableError> {
         let settings = &queue.header.settings;
         if settings.state != QueueState::Active {
@@ -122,13 +123,13 @@ impl LeaseItems {
         self.window > 0
     }
 
-    /// The reply of a lease that participants cannot see: the room's revision stays.
+    /// Returns the outcome of a lease command that changed nothing visible, with the room's current revision.
     fn unchanged(&self, state: &mut State<'_>, deliveries: Vec<DeliveredItem>) -> Result<Outcome, TableError> {
         let revision = state.revision(self.room)?;
         Ok(Outcome::Leased { deliveries, revision })
     }
 
-    /// What this receiver leased before and has not lost. Looks through the records in flight, of which there are few.
+    /// Returns the unexpired deliveries that this receiver leased earlier. Scans the in-flight records, which are few.
     fn held(&self, state: &State<'_>, queue: &Queue) -> Result<Vec<DeliveredItem>, TableError> {
         let (mut held, mut reader, clock) = (Vec::new(), ItemReader::default(), state.clock());
         if queue.header.leased == 0 {
@@ -218,7 +219,7 @@ impl LeaseItems {
         Ok(Outcome::Leased { deliveries, revision })
     }
 
-    /// The lease of an item that lies in no pack.
+    /// Builds the in-flight record for an item that is not in a pack.
     fn in_flight(&self, lease: &PackLease, record: &Item, past: Past) -> InFlight {
         InFlight {
             deadline: lease.deadline,
@@ -233,22 +234,23 @@ impl LeaseItems {
     }
 }
 
-/// Bounds of one lease.
+/// Limits on the items and bytes of one lease.
 #[derive(Clone, Copy)]
 struct Most {
     items: usize,
     bytes: usize,
 }
 
-/// An item that was taken out of its place to be delivered.
+/// An item that was selected for delivery and removed from the waiting items.
 struct Chosen {
     spot: Spot,
-    /// Missing for one of a pack that nobody waits for: another replica delivers it.
+    /// `None` for a packed item if no client waits for the outcome on this replica, because another replica delivers
+    /// the item.
     item: Option<Item>,
 }
 
-/// Takes the next items out of their place, up to the bounds on their number and bytes. What has outlived its time goes.
-/// Those of packs are under the lease then; they are gone where there is none.
+/// Selects the next ready items for delivery, up to the item and byte limits, and deletes expired items on the way.
+/// Packed items are put under `lease`, or deleted if `lease` is `None`.
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
@@ -272,7 +274,7 @@ fn choose(
                 state.endings.lives += 1;
                 expired += 1;
                 if over.group.is_some() {
-                    // The next of its group may stand before what was read.
+                    // The group's next item is now ready and may sort before the remaining items of this scan.
                     break;
                 }
                 continue;
@@ -291,12 +293,12 @@ fn choose(
             chosen.push(Chosen { spot, item });
         }
         queue.take_packed(state, chosen[before..].iter().filter_map(|chosen| chosen.spot.pack), lease)?;
-        // One more look for what stood behind what is over; a group's next item became ready meanwhile, too.
+        // Scan again only if expired items were deleted: later items, or a group's next item, can replace them.
         if expired == 0 {
             break;
         }
         if expired > MAX_EXPIRED {
-            // Something may be left for whoever looks again.
+            // Ready items may remain, so wake the waiting consumers to try again.
             queue.wake();
             break;
         }

@@ -1,12 +1,13 @@
 //! Determines why the lease of a delivery expired.
 //!
-//! A worker that crashes loses all of its deliveries, and any of their items may have caused the crash. Their leases then
-//! end one after the other: each began, or was extended, at another moment before the crash. Until its lease ends, a
-//! delivery rarely takes longer than half of it. So two leases of one consumer were probably lost together if their
-//! deadlines are at most half of the shorter lease apart: a shared loss, which is no attempt. A lease that ends alone is a
-//! failed attempt.
+//! A worker that crashes loses all of its deliveries, and any of their items may have caused the crash. The leases then
+//! expire at different times, because each was taken or extended at a different moment before the crash. A delivery
+//! rarely uses more than half of its lease. So two leases of one consumer were probably lost together if their
+//! deadlines are at most half of the shorter lease apart. This is called a shared loss and does not count as an
+//! attempt. A lease that expires alone counts as a failed attempt.
 //!
-//! Workers that share a consumer name may lease items for seconds and for hours. So each lease stores its own duration.
+//! Workers that share a consumer name may use lease durations from seconds to hours. So each lease stores its own
+//! duration.
 //!
 //! Leases of streams carry a [`LossMark`] if the host reported that the client disconnected.
 
@@ -28,7 +29,7 @@ pub(crate) struct LostLease {
     pub item: u64,
     pub deadline: Timestamp,
     pub held: Held,
-    /// The consumer has a lease with a later deadline that was probably lost together with this one.
+    /// True if the consumer has a lease with a later deadline that was probably lost in the same crash.
     pub is_close_to_later: bool,
 }
 
@@ -45,8 +46,8 @@ impl LeaseEnd {
         other.deadline.since_ms(self.deadline).max(self.deadline.since_ms(other.deadline))
     }
 
-    /// Returns whether the deadlines are at most half of the shorter lease apart. Leases taken at feature level 1 are
-    /// close to none: like there, each that expires is a failed attempt.
+    /// True if the deadlines are at most half of the shorter lease apart. Always false for a lease taken at feature
+    /// level 1, where every expired lease counts as a failed attempt.
     fn is_close_to(&self, other: &LeaseEnd) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
         shorter_ms > 0 && self.distance_ms(other) <= shorter_ms / 2
@@ -57,7 +58,8 @@ impl LeaseEnd {
     }
 }
 
-/// Ends of a consumer's leases that the next lease is compared with. Each lease is longer than those added after it.
+/// Deadlines and durations of a consumer's leases, for comparison with the next lease. The durations are strictly
+/// decreasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeaseEnds(Vec<LeaseEnd>);
 
@@ -70,7 +72,7 @@ impl LeaseEnds {
     /// deadlines, ascending or descending.
     pub fn add(&mut self, end: LeaseEnd) -> bool {
         let is_close = self.0.iter().any(|other| other.is_close_to(&end));
-        // All further ends are closer to this one than to the others. So only longer leases can still matter.
+        // All deadlines added later are closer to `end` than to the stored ones, so only longer leases still matter.
         self.0.retain(|other| other.lease_ms > end.lease_ms && other.distance_ms(&end) <= other.lease_ms / 2);
         self.0.truncate(MAX_LEASE_ENDS - 1);
         self.0.push(end);
@@ -103,14 +105,13 @@ pub(crate) fn are_close_to_later(leases: &[(u64, Timestamp, Held)]) -> Vec<bool>
     are_close
 }
 
-/// Returns the duration that a lease stores: none at feature level 1.
+/// Returns the duration to store with a lease, which is 0 at feature level 1.
 pub(crate) fn stored_lease_ms(level: FeatureLevel, lease_ms: u64) -> u64 {
     if level < FeatureLevel(2) { 0 } else { lease_ms }
 }
 
 impl Queue {
-    /// Returns how the delivery of an expired lease failed. Of one consumer, the lease with the earliest deadline comes
-    /// first.
+    /// Records an expired lease and returns the kind of failure. A consumer's leases must be passed in deadline order.
     pub fn record_loss(&self, state: &mut State<'_>, lease: &LostLease) -> Result<FailureKind, TableError> {
         if state.level < FeatureLevel(2) {
             return Ok(FailureKind::LeaseEnded);

@@ -1,12 +1,12 @@
-//! Packs: how plain items are stored.
+//! Defines packs, which store many items without options in two records.
 //!
-//! Items that ask for nothing and are sent in one entry lie together. Their bodies are one record, written once; a small
-//! one beside it says which of them were never delivered and who holds others. So a hundred sends are two puts, and a
-//! hundred deliveries to one receiver one.
+//! Items without options that are sent in one log entry form a pack. One record holds their bodies and is written once.
+//! A second, small record tracks which items were never delivered and which are leased. So a hundred sends cost two
+//! puts, and a hundred deliveries to one receiver cost one put.
 //!
-//! In a pack an item waits, is leased once and acknowledged, which is the life of nearly all. Whatever else becomes of
-//! one, it is taken out and goes on by itself, with a record of its own ([`super::packed`]).
-//! Invariant: a pack has an item that waits or is leased; when the last has gone, both records go.
+//! Nearly all items wait, are leased once and are acknowledged, all within their pack. In any other case the item is
+//! moved out of the pack into its own record ([`super::packed`]). Invariant: a pack has at least one waiting or leased
+//! item. Both records are deleted with the last item.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use super::{InFlight, Item, Past};
 use crate::codec::{Reader, Record, Writer};
 use crate::{Receiver, TableError};
 
-/// As many as one receive may ask for, and as [`Places`] has bits.
+/// Maximum number of items in a pack. Equals the limit of one receive and the number of bits in [`Places`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
-/// In a pack an item has been delivered at most once.
+/// Attempt number of every leased item in a pack, because a packed item is delivered at most once.
 pub(crate) const FIRST_ATTEMPT: u32 = 1;
-/// A pack with more bytes takes no other item: whoever receives one reads them all.
+/// Size at which a pack accepts no more items, because receiving one item reads all bodies of the pack.
 const MAX_PACK_BYTES: usize = 32 << 10;
 
-/// Which items of a pack, by their places in it.
+/// Set of items of a pack, as a bitmap of their indices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Places(u128);
 
@@ -59,7 +59,7 @@ impl Places {
         Places(self.0 & !others.0)
     }
 
-    /// Those that are in both.
+    /// Returns the intersection of the two sets.
     pub fn among(self, others: Places) -> Places {
         Places(self.0 & others.0)
     }
@@ -68,7 +68,7 @@ impl Places {
         others.without(self).is_empty()
     }
 
-    /// Ascending.
+    /// Returns the indices in ascending order.
     pub fn iter(self) -> impl Iterator<Item = u32> {
         let mut left = self.0;
         std::iter::from_fn(move || {
@@ -78,7 +78,7 @@ impl Places {
         })
     }
 
-    /// Neighbours, ascending.
+    /// Returns the ranges of consecutive indices, in ascending order.
     fn runs(self) -> impl Iterator<Item = Range<u32>> {
         let mut left = self.0;
         std::iter::from_fn(move || {
@@ -110,22 +110,22 @@ impl Places {
     }
 }
 
-/// Where the items of a pack are.
+/// Delivery state of the items of a pack.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pack {
     /// Bytes of each item as it was sent.
     pub sizes: Arc<[u32]>,
     /// Items that wait for their first delivery.
     pub fresh: Places,
-    /// Each has items, no two the same.
+    /// Leases on items of the pack. Each lease has at least one item, and no item is in two leases.
     pub leases: Vec<PackLease>,
 }
 
-/// First deliveries to one receiver.
+/// Lease that one receiver holds on items of a pack, for their first delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PackLease {
     pub places: Places,
-    /// The last moment at which an acknowledgement counts.
+    /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
     /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
     pub lease_ms: u64,
@@ -139,7 +139,7 @@ impl PackLease {
         self.deadline < clock
     }
 
-    /// The lease of one of its items, as it is for one that is stored by itself.
+    /// Converts the lease to the in-flight record of one individually stored item.
     pub fn in_flight(&self, bytes: u32) -> InFlight {
         InFlight {
             deadline: self.deadline,
@@ -163,7 +163,7 @@ impl Pack {
         self.fresh.is_empty() && self.leases.is_empty()
     }
 
-    /// The place of an item, in a pack whose first is `first`.
+    /// Returns the index of an item in this pack. `first` is the number of the pack's first item.
     pub fn place(&self, first: u64, item: u64) -> Option<u32> {
         let place = item.checked_sub(first)?;
         (place < self.sizes.len() as u64).then_some(place as u32)
@@ -176,17 +176,17 @@ impl Pack {
         places.iter().map(|place| u64::from(self.sizes[place as usize])).sum()
     }
 
-    /// The lease that an item is under.
+    /// Returns the index of the lease that covers an item.
     pub fn lease_of(&self, place: u32) -> Option<usize> {
         self.leases.iter().position(|lease| lease.places.has(place))
     }
 
-    /// Items that are leased.
+    /// Returns the set of leased items.
     pub fn leased(&self) -> Places {
         self.leases.iter().fold(Places::default(), |places, lease| places.with(lease.places))
     }
 
-    /// Items of a lease are under it no more.
+    /// Removes items from a lease, and drops the lease if no item is left.
     pub fn release(&mut self, lease: usize, places: Places) {
         let of_lease = &mut self.leases[lease].places;
         debug_assert!(of_lease.holds_all(places));
@@ -196,7 +196,7 @@ impl Pack {
         }
     }
 
-    /// Adds items to what a receiver holds until then.
+    /// Adds a lease, merging it with an existing lease that differs only in its items.
     pub fn lease(&mut self, lease: PackLease) {
         let same = |other: &&mut PackLease| {
             other.deadline == lease.deadline
@@ -263,12 +263,12 @@ impl Record for Pack {
     }
 }
 
-/// The items of a pack as they were sent, whatever became of them.
+/// The bodies of all items of a pack as they were sent, including items that have since left the pack.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bodies {
     sender: ParticipantName,
     send_time: Timestamp,
-    /// Each with the revision of the command that sent it.
+    /// Each body with the revision of the command that sent it.
     items: Vec<(Revision, Bytes)>,
 }
 
@@ -291,7 +291,7 @@ impl Bodies {
 impl Record for Bodies {
     const NAME: &'static str = "bodies of items";
 
-    /// As [`OpenPack`] writes them.
+    /// Writes the same format as [`OpenPack`].
     fn write(&self, writer: &mut Writer) {
         write_head(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
@@ -323,12 +323,12 @@ fn write_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Wr
     writer.bytes(item);
 }
 
-/// A pack that items are added to, by one command or one run of them. Its bodies are written as they come.
+/// A pack that one command, or one run of sends, is still filling. Bodies are encoded as they are added.
 pub(crate) struct OpenPack {
     pub first: u64,
     sender: ParticipantName,
     send_time: Timestamp,
-    /// Of the item added last.
+    /// Revision of the item added last.
     revision: Revision,
     sizes: Vec<u32>,
     bodies: Writer,
@@ -336,14 +336,14 @@ pub(crate) struct OpenPack {
 
 impl OpenPack {
     pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> OpenPack {
-        // Most have some dozen items; one that is alone does not take much.
+        // Most packs have a few dozen items. This capacity wastes little on a pack with a single item.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
         write_head(sender, send_time, &mut bodies);
         OpenPack { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
     }
 
-    /// Whether this item may be the next.
+    /// True if this item can be appended to the pack.
     pub fn takes(&self, number: u64, sender: &ParticipantName, send_time: Timestamp, item: &[u8]) -> bool {
         number == self.first + self.sizes.len() as u64
             && (self.sizes.len() as u64) < MAX_PACK_ITEMS
@@ -358,7 +358,7 @@ impl OpenPack {
         self.sizes.push(item.len() as u32);
     }
 
-    /// What is stored of it: none of its items was delivered yet.
+    /// Returns the two records to store: the pack state, with all items undelivered, and the encoded bodies.
     pub fn close(self) -> (Pack, Bytes) {
         let fresh = Places::first(self.sizes.len() as u32);
         (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())

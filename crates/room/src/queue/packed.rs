@@ -1,4 +1,4 @@
-//! What a queue does with items that lie in packs.
+//! Implements the queue operations on items that are stored in packs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::keys::{Keys, QueueNumber};
 use crate::state::{State, load};
 use crate::{TableError, TableReads};
 
-/// An item in the pack that it came in.
+/// Reference to an item in its pack.
 #[derive(Debug, Clone)]
 pub(crate) struct Packed {
-    /// The first item of the pack, which names it.
+    /// Number of the pack's first item, which identifies the pack.
     pub first: u64,
     pub place: u32,
     pub pack: Arc<Pack>,
@@ -34,7 +34,7 @@ impl Packed {
 }
 
 impl Queue {
-    /// Adds an item that asks for nothing, the newest of all. It is stored with the queue.
+    /// Appends the newest item, which has no options, to the open pack. The pack is written when the queue is stored.
     pub fn pack(&mut self, state: &mut State<'_>, sender: &ParticipantName, revision: Revision, item: &[u8]) {
         let (number, clock) = (self.header.last_item, state.clock());
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
@@ -57,7 +57,7 @@ impl Queue {
         state.set_pack(self.room, self.number, first, pack);
     }
 
-    /// Items that wait for their first delivery, at most so many, and at most so many bytes but one at least.
+    /// Returns up to `most` never-delivered packed items. Stops after the item that reaches `max_bytes`.
     pub fn fresh_items(&self, state: &State<'_>, most: usize, max_bytes: usize) -> Result<Vec<Spot>, TableError> {
         debug_assert!(self.open.is_none(), "an item is looked for before all are stored");
         let wanted = most.min(usize::try_from(self.header.fresh.count).unwrap_or(usize::MAX));
@@ -95,14 +95,14 @@ impl Queue {
             }
         }
         for (first, places) in packs {
-            // All before them are taken already.
+            // All earlier packed items have already been taken.
             self.header.fresh.from = self.take_fresh(state, first, places, lease)?;
         }
         Ok(())
     }
 
-    /// Takes items that were never delivered out of their waiting; they are gone unless somebody gets a lease of them.
-    /// Returns where in or behind the pack another may wait.
+    /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the lowest
+    /// pack number at which a never-delivered item may remain.
     pub fn take_fresh(
         &mut self,
         state: &mut State<'_>,
@@ -125,7 +125,7 @@ impl Queue {
         Ok(next)
     }
 
-    /// Items of a lease are acknowledged: they go.
+    /// Removes acknowledged items from their pack.
     pub fn settle_packed(&mut self, state: &mut State<'_>, first: u64, places: Places) -> Result<(), TableError> {
         let mut pack = self.pack_at(state, first)?;
         self.header.remove_bytes(pack.bytes_of(places))?;
@@ -156,8 +156,8 @@ impl Queue {
         Ok(())
     }
 
-    /// An item whose delivery failed goes on by itself: it gets a record of its own, and stands nowhere yet. Returns
-    /// its lease.
+    /// Moves an item whose delivery failed out of its pack into its own record, and returns the item's lease. The
+    /// caller must give the item a new state.
     pub fn unpack_leased(&mut self, state: &mut State<'_>, packed: &Packed) -> Result<InFlight, TableError> {
         let mut pack = self.pack_at(state, packed.first)?;
         let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
@@ -168,7 +168,8 @@ impl Queue {
         Ok(in_flight)
     }
 
-    /// As a ready item by itself, for what is rare: one that waits for its first delivery. Another stays as it is.
+    /// Moves a never-delivered packed item into its own record as a ready item, for rare operations. Does nothing for
+    /// other items.
     pub fn unpack_fresh(&mut self, state: &mut State<'_>, number: u64) -> Result<(), TableError> {
         let Some(packed) = state.packed(self.room, self.number, number)?.filter(Packed::is_fresh) else {
             return Ok(());
@@ -176,7 +177,7 @@ impl Queue {
         self.store_by_itself(state, &packed)?;
         self.take_fresh(state, packed.first, Places::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
-        // It could be received before, too.
+        // The item was already receivable, so do not wake consumers.
         let wakes = self.wakes;
         self.make_ready(state, number, 0, &Past::default())?;
         self.wakes = wakes;
@@ -209,7 +210,7 @@ impl Queue {
     }
 }
 
-/// Reads ready items. Neighbours mostly lie in one pack, which is then read once.
+/// Reads ready items. Caches the last pack's bodies, because consecutive items are usually in the same pack.
 #[derive(Default)]
 pub(crate) struct ItemReader {
     last: Option<(u64, Bodies)>,
@@ -236,7 +237,7 @@ fn body_of(bodies: &Bodies, place: u32) -> Result<Item, TableError> {
     bodies.item(place).ok_or_else(|| damaged(Bodies::NAME, "there are fewer than items"))
 }
 
-/// A queue's packs whose first item has this number or a higher one, in order.
+/// Returns a queue's packs in order, starting at item number `first`.
 pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
@@ -250,8 +251,8 @@ pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     })
 }
 
-/// Packs of which a receiver may hold items: those that were begun to be delivered. Only packs whose first item is in
-/// `firsts`.
+/// Returns the packs that may have leased items, which are those whose delivery has begun. Includes only packs whose
+/// first item is in `firsts`.
 pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
@@ -264,7 +265,7 @@ pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
         .take_while(move |pack| pack.as_ref().map_or(true, |(first, _)| *first <= last && *first < firsts.end))
 }
 
-/// Returns the lowest number with which a pack that holds an item may begin.
+/// Returns the lowest possible first item number of a pack that contains `item`.
 pub(crate) fn first_pack_of(item: u64) -> u64 {
     item.saturating_sub(MAX_PACK_ITEMS - 1)
 }

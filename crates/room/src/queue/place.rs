@@ -1,7 +1,8 @@
-//! Where an item of a queue stands: ready, delayed, or behind its group's head.
+//! Moves items between the waiting states of a queue: ready, delayed, and waiting in a group.
 //!
-//! An item that is ready as it comes and asks for nothing is *fresh*: it lies in a [pack](super::pack) with its neighbours.
-//! When its first delivery fails, it comes to stand here, with a key of its own like that of all others.
+//! An item without options that is ready immediately is stored in a [pack](super::pack) instead, and is counted in the
+//! header's `fresh` field. If its first delivery fails, the item gets its own key and is handled here like all other
+//! items.
 
 use std::sync::Arc;
 
@@ -22,31 +23,31 @@ pub(crate) struct Spot {
     pub priority: u8,
     pub number: u64,
     pub past: Past,
-    /// Where one lies that waits for its first delivery.
+    /// Position in its pack, for a never-delivered packed item.
     pub pack: Option<InPack>,
 }
 
-/// Where an item lies that is in a pack.
+/// Position and size of an item in a pack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct InPack {
-    /// The first item of the pack, which names it.
+    /// Number of the pack's first item, which identifies the pack.
     pub first: u64,
     pub place: u32,
-    /// Of the item as it was sent.
+    /// Size of the item as it was sent.
     pub bytes: u32,
 }
 
-/// Where an item was found, and left.
+/// State that an item had when [`Queue::leave`] was called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// It may go.
+    /// The item was waiting and is now out of its index, so the caller may delete it.
     Waiting(Past),
-    /// A receiver holds it; it was left there.
+    /// The item is leased and was not changed.
     InFlight,
 }
 
 impl Queue {
-    /// Puts a new item, the newest of all, where it waits. Its record is written here.
+    /// Writes the record of a new item, and makes the item ready, delayed or waiting in its group.
     pub fn place(
         &mut self,
         state: &mut State<'_>,
@@ -100,7 +101,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Takes an item out of the place where it waits, unless a receiver holds it.
+    /// Removes an item from the ready, delayed or group index. A leased item is left unchanged.
     pub fn leave(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<Left, TableError> {
         let (room, queue) = (self.room, self.number);
         let ready = state.keys.ready(room, queue, item.priority, number);
@@ -132,7 +133,7 @@ impl Queue {
         Ok(Left::Waiting(Past::default()))
     }
 
-    /// Removes an item that has left its place; the next of its group takes its turn.
+    /// Deletes an item that is no longer in any state index. The next item of its group becomes ready.
     pub fn remove(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
         state.overlay.delete(state.keys.item(self.room, self.number, number));
         self.header.remove_bytes(item.item.len() as u64)?;
@@ -151,7 +152,7 @@ impl Queue {
         if present.head != number {
             return Ok(());
         }
-        // All before the head are gone: scanning from there passes over no deletions.
+        // All earlier items of the group are deleted. Scanning from the head skips their tombstones.
         let waiting = Keys::items_from(state.keys.grouped(self.room, self.number, group, number + 1));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
         let Some((waiting, _)) = next else {
@@ -166,7 +167,7 @@ impl Queue {
         self.make_ready(state, head, priority, &Past::default())
     }
 
-    /// The record of an item that must be there.
+    /// Reads the record of an item that must exist.
     pub fn item(&self, state: &State<'_>, number: u64) -> Result<Item, TableError> {
         self.find_item(state, number)?.ok_or_else(|| damaged(Item::NAME, "missing for one that stands in its queue"))
     }
@@ -175,7 +176,8 @@ impl Queue {
         load(&state.overlay, &state.keys.item(self.room, self.number, number))
     }
 
-    /// Ready items in the order of delivery, at most so many, and at most so many bytes of fresh ones but one at least.
+    /// Returns up to `most` ready items in delivery order. Stops adding packed items after the item that reaches
+    /// `bytes`.
     pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<Spot>, TableError> {
         let mut ready = Vec::new();
         for (priority, level) in self.header.used_levels() {
@@ -191,7 +193,8 @@ impl Queue {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             }
         }
-        // Both are in order; fresh ones are of the lowest priority, and not read if those above it are enough.
+        // Both lists are sorted. Packed items have the lowest priority, so they are not read if higher priorities fill
+        // the limit.
         let above = ready.iter().filter(|spot| spot.priority > 0).count();
         ready.extend(self.fresh_items(state, most - above, bytes)?);
         ready.sort_by_key(|spot| (std::cmp::Reverse(spot.priority), spot.number));
@@ -199,7 +202,7 @@ impl Queue {
         Ok(ready)
     }
 
-    /// Takes a ready item away that is in no pack. Those of its priority before it must have gone.
+    /// Removes an unpacked item from the ready index. All earlier items of the same priority must already be removed.
     pub fn take_ready(&mut self, state: &mut State<'_>, spot: &Spot) -> Result<(), TableError> {
         state.overlay.delete(state.keys.ready(self.room, self.number, spot.priority, spot.number));
         self.header.remove_ready(spot.priority)?;
@@ -207,7 +210,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Discards ready items, first in their order, as far as the budget goes. Returns how many.
+    /// Deletes the given ready items in order until the budget is spent. Returns the number deleted.
     pub fn discard(&mut self, state: &mut State<'_>, spots: &[Spot], budget: &mut Budget) -> Result<usize, TableError> {
         let mut discarded = 0;
         for spot in spots {
@@ -215,7 +218,7 @@ impl Queue {
                 break;
             }
             match spot.pack {
-                // Its body is not looked at.
+                // The body of a packed item is not read, so it costs no bytes.
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, spot.number)?;
@@ -230,14 +233,14 @@ impl Queue {
         Ok(discarded)
     }
 
-    /// An item is not in flight any more.
+    /// Advances the lower bound for in-flight items after an item's lease has ended.
     pub fn left_flight(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;
         }
     }
 
-    /// Ends a lease: the item is not in flight any more, and stands nowhere yet. It has a record of its own from now on.
+    /// Ends an item's lease, and moves a packed item into its own record. The caller must give the item a new state.
     pub fn end_lease(&mut self, state: &mut State<'_>, number: u64, held: Held) -> Result<InFlight, TableError> {
         let in_flight = match held {
             Held::Alone(in_flight) => {
@@ -253,7 +256,7 @@ impl Queue {
 }
 
 impl Queue {
-    /// The oldest ready item of the lowest priority that has any.
+    /// Returns the oldest ready item of the lowest priority in use.
     pub fn oldest_of_the_lowest(&self, state: &State<'_>) -> Result<Option<Spot>, TableError> {
         let mut oldest = self.fresh_items(state, 1, usize::MAX)?.pop();
         if let Some((priority, level)) = self.header.used_levels().next_back()

@@ -56,7 +56,7 @@ impl Apply for PurgeItems {
         let revision = match purged {
             0 => state.revision(room)?,
             _ => {
-                // Level 1 keeps the message ids.
+                // At feature level 1, a purge keeps the message ids.
                 if state.level >= FeatureLevel(2) {
                     queue.forget_sent(state, &by_time)?;
                 }
@@ -80,15 +80,15 @@ fn send_times(state: &State<'_>, queue: &Queue, ready: &[Spot]) -> Result<Vec<(T
             break;
         }
         let item = reader.item_at(state, queue, spot)?;
-        // Bytes of packs are limited already, and `discard` does not count them.
+        // The bytes of packed items are already limited, and `discard` does not count them.
         bytes += if spot.pack.is_none() { item.item.len() } else { 0 };
         sent.push((item.send_time, spot.number));
     }
     Ok(sent)
 }
 
-/// Items that wait for others or for their time. Those behind a group's head go before it, so that its removal passes its
-/// turn to nobody.
+/// Returns items that wait in a group or, if there are none, delayed items. Grouped items are purged before their
+/// group's head, so deleting the head makes no other item ready.
 fn behind_others(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),

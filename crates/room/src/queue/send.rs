@@ -1,4 +1,4 @@
-//! Sends items: all of them or none, in order, numbered without gaps. An item whose message was sent before is left out.
+//! Appends items to a queue atomically, in order and with consecutive numbers. Skips items with a duplicate message id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
-/// Items that one command may put out of a queue to make room.
+/// Maximum number of items that one command may drop to make space in a full queue.
 pub(super) const MAX_DROPS: usize = 1_024;
 
 /// Appends items to a queue.
@@ -22,9 +22,9 @@ pub struct SendItems {
     pub queue: QueueName,
     pub create: bool,
     pub sender: ParticipantName,
-    /// Each encoded once at the edge (`NewItem` as the client sent it); never opened here.
+    /// Each item is a `NewItem` from the client, encoded once at the edge. The state machine never parses it.
     pub items: Vec<Bytes>,
-    /// What the leader read of those that ask for something, by their index.
+    /// Options that the leader parsed from the items, by item index. Items without options are omitted.
     pub options: Vec<(u32, ItemOptions)>,
 }
 
@@ -73,8 +73,9 @@ impl Apply for SendItems {
     }
 }
 
-/// Consecutive frames of a session, each a [`SendItems`] of one item without options. The command's origin is the first
-/// frame. Busy senders mostly do this, and one command is a fraction of the work.
+/// Consecutive frames of a session, each a [`SendItems`] of one item without options, merged into one command. The
+/// command's origin is the first frame. Busy senders mostly send this way, and one merged command is much cheaper to
+/// process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendRun {
     pub room: RoomUid,
@@ -94,12 +95,13 @@ impl Apply for SendRun {
     }
 
     fn apply(self, _: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        // `crate::apply` runs its frames together if none can be refused, and else one by one.
+        // `crate::apply` runs the frames together if none can be refused, and otherwise one by one.
         Err(TableError("a run of sends is more than one transaction".to_owned()).into())
     }
 }
 
-/// The indices of items that were sent before, or earlier in the same send, and the item that the first of them became.
+/// Finds items whose message id was used before, or earlier in the same send. Returns their indices and the item number
+/// of the first duplicate's original.
 fn recognise(
     state: &State<'_>,
     queue: &Queue,
@@ -123,14 +125,14 @@ fn recognise(
 }
 
 impl Queue {
-    /// Whether so much more fits as it is.
+    /// True if `count` more items with `bytes` in total fit within the queue's limits.
     pub fn has_room(&self, count: u64, bytes: u64) -> bool {
         let settings = &self.header.settings;
         self.header.items().saturating_add(count) <= settings.max_items
             && (settings.max_bytes == 0 || self.header.bytes.saturating_add(bytes) <= settings.max_bytes)
     }
 
-    /// Puts an item that asks for nothing into the queue.
+    /// Appends an item without options to the queue.
     pub fn append_plain(
         &mut self,
         state: &mut State<'_>,
@@ -153,7 +155,7 @@ impl Queue {
         self.header.last_item
     }
 
-    /// Puts one more item into the queue, behind all others of its priority.
+    /// Appends an item to the queue, after all other items of the same priority.
     pub fn append(
         &mut self,
         state: &mut State<'_>,
@@ -178,7 +180,8 @@ impl Queue {
             NotBefore::After(ms) => Some(clock.plus_ms(ms)),
             NotBefore::At(time) => Some(time),
         };
-        // A life begins when the item can be delivered, or one that waits for longer would never be.
+        // The time to live starts when the item becomes deliverable. Otherwise an item with a longer delay would never
+        // be delivered.
         let born = not_before.map_or(clock, |due| due.max(clock));
         let record = Item {
             sender: sender.clone(),
@@ -193,11 +196,13 @@ impl Queue {
         self.place(state, number, record, not_before)
     }
 
-    /// Whether the queue takes so much more, after what it does to make room.
+    /// Drops old items if the overflow policy allows, and returns true if the queue accepts `count` more items with
+    /// `bytes` in total.
     ///
-    /// Once the budget is spent, it takes more than it may hold while there is still something to drop: the next sends go
-    /// on with that. Else one that is far over its bounds would drop the same items in vain for each send that it refuses.
-    /// So it may come to hold twice its bytes, and grows no further: large items that replace small ones are refused then.
+    /// If the budget runs out while droppable items remain, the queue accepts the items and exceeds its limits. Later
+    /// sends continue the dropping. Otherwise a queue far over its limits would drop the same items and roll back for
+    /// every refused send. The queue can grow to twice its byte limit this way. Beyond that, large items that would
+    /// replace small items are refused.
     pub fn make_room(
         &mut self,
         state: &mut State<'_>,

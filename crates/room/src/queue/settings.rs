@@ -1,4 +1,4 @@
-//! What a queue was told to do: how long leases run, how often an item is tried, how much is held.
+//! Defines the settings of a queue: lease duration, retry policy and size limits.
 
 use conclave_types::QueueName;
 use conclave_types::limits::{
@@ -9,48 +9,50 @@ use conclave_types::limits::{
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 
-/// What a queue does with sends and receives.
+/// State that determines whether a queue accepts sends and delivers items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueueState {
     Active,
-    /// Takes sends, hands out nothing. What is leased may still be settled.
+    /// Accepts sends but delivers nothing. Leased items can still be settled.
     Paused,
-    /// Takes no sends and hands out nothing. What is leased may still be settled.
+    /// Accepts no sends and delivers nothing. Leased items can still be settled.
     Closed,
 }
 
-/// What a send does that would make the queue larger than it may be.
+/// Policy for a send that would exceed the queue's size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overflow {
-    /// It is refused.
+    /// The send is refused.
     Reject,
-    /// The oldest waiting items of the lowest priority go.
+    /// The oldest waiting items of the lowest priority are dropped.
     DropOldest,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueSettings {
     pub state: QueueState,
-    /// Lease of a delivery when its receive names none.
+    /// Default lease duration, for receives that specify none.
     pub lease_ms: u64,
-    /// Deliveries of an item after which it is a dead letter; 0 for as many as it takes.
+    /// Number of attempts after which an item is dead-lettered. 0 means no limit.
     pub max_attempts: u32,
-    /// How long an item waits after its first failed delivery; doubled with each further one, up to `max_backoff_ms`.
+    /// Delay after an item's first failed delivery. The delay doubles with each further failure, up to
+    /// `max_backoff_ms`.
     pub backoff_ms: u64,
     pub max_backoff_ms: u64,
-    /// How long the id of a message is remembered; 0 for not at all.
+    /// Time for which a message id is stored to detect duplicates. 0 disables deduplication.
     pub deduplication_window_ms: u64,
-    /// Most items, whatever their state.
+    /// Maximum number of items in all states.
     pub max_items: u64,
-    /// Most bytes of all items as they were sent; 0 for no bound.
+    /// Maximum total size of all items as they were sent. 0 means no limit.
     pub max_bytes: u64,
     pub overflow: Overflow,
-    /// An item lives at most so long; none for ever.
+    /// Maximum time to live of an item. `None` means no limit.
     pub retention_ms: Option<u64>,
-    /// Most deliveries that are out at once: of all consumers, and of one (0 for no bound of its own).
+    /// Maximum number of in-flight deliveries, for the whole queue and per consumer. 0 per consumer means no separate
+    /// limit.
     pub max_in_flight: u32,
     pub max_in_flight_per_consumer: u32,
-    /// Where dead letters go; none for the queue's name with `.dead` behind it.
+    /// Name of the dead-letter queue. `None` means the queue's own name followed by `.dead`.
     pub dead_letter_queue: Option<QueueName>,
 }
 
@@ -75,12 +77,12 @@ impl Default for QueueSettings {
 }
 
 impl QueueSettings {
-    /// Most deliveries that one consumer may hold.
+    /// Returns the maximum number of deliveries that one consumer may hold.
     pub(crate) fn most_for_one(&self) -> u32 {
         if self.max_in_flight_per_consumer == 0 { u32::MAX } else { self.max_in_flight_per_consumer }
     }
 
-    /// How long an item waits that failed so many times.
+    /// Returns the redelivery delay after the given number of failed attempts.
     pub(crate) fn backoff(&self, attempts: u32) -> u64 {
         let doublings = attempts.saturating_sub(1).min(63);
         let grown = self.backoff_ms.saturating_mul(1 << doublings);
@@ -144,7 +146,7 @@ impl QueueSettings {
     }
 }
 
-/// Changes of settings: what is none stays as it is.
+/// Partial update of queue settings. A field that is `None` stays unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SettingsPatch {
     pub state: Option<QueueState>,
@@ -156,11 +158,11 @@ pub struct SettingsPatch {
     pub max_items: Option<u64>,
     pub max_bytes: Option<u64>,
     pub overflow: Option<Overflow>,
-    /// The inner none: for ever.
+    /// `Some(None)` removes the retention limit.
     pub retention_ms: Option<Option<u64>>,
     pub max_in_flight: Option<u32>,
     pub max_in_flight_per_consumer: Option<u32>,
-    /// The inner none: the default name.
+    /// `Some(None)` restores the default name.
     pub dead_letter_queue: Option<Option<QueueName>>,
 }
 

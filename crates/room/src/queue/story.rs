@@ -1,4 +1,4 @@
-//! What became of an item's deliveries: the failures so far, and how it died.
+//! Defines an item's delivery history: its failed deliveries and the reason why it was dead-lettered.
 
 use bytes::Bytes;
 use conclave_types::{QueueName, Timestamp};
@@ -6,33 +6,33 @@ use conclave_types::{QueueName, Timestamp};
 use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
 
-/// Failed deliveries of an item that are remembered, the newest.
+/// Maximum number of failed deliveries stored per item. The newest are kept.
 pub(crate) const MAX_FAILURES: usize = 8;
-/// Isolation time of a suspect without shared losses. Each shared loss doubles it, because some items crash their
-/// consumer only after a while.
+/// Time for which a suspect item is delivered in isolation. Each shared loss doubles the time, because some items crash
+/// their consumer only after a while.
 const ISOLATION_MS: u64 = 10_000;
 
-/// Why an item is a dead letter.
+/// Reason why an item was dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeadReason {
-    /// It was delivered as often as the queue tries.
+    /// The item reached the queue's maximum number of attempts.
     TooManyAttempts,
-    /// A consumer said that it is no use.
+    /// A consumer rejected the item.
     Rejected,
 }
 
-/// What is known of a dead letter beside the item.
+/// Origin and failure history of a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// Where it was, and its number there.
+    /// The original queue. `item` is the item's number in that queue.
     pub queue: QueueName,
     pub item: u64,
     pub time: Timestamp,
     pub reason: DeadReason,
     pub attempts: u32,
-    /// Its group there; dead letters wait for nobody.
+    /// The item's group in the original queue. Groups do not apply in the dead-letter queue.
     pub group: Option<Bytes>,
-    /// The newest of its failed deliveries, oldest first.
+    /// The item's most recent failed deliveries, oldest first.
     pub failures: Vec<Failure>,
 }
 
@@ -66,11 +66,11 @@ impl DeadLetter {
     }
 }
 
-/// How a delivery failed.
+/// Cause of a failed delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     LeaseEnded,
-    /// The consumer gave it back.
+    /// The consumer nacked the delivery.
     Nacked,
     Rejected,
     /// The consumer crashed, and this item is the cause: the consumer held nothing else, or received it as a suspect.
@@ -80,14 +80,14 @@ pub enum FailureKind {
     SharedLoss,
 }
 
-/// A delivery that led to nothing.
+/// Record of one failed delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub attempt: u32,
     pub consumer: String,
     pub time: Timestamp,
     pub kind: FailureKind,
-    /// As the consumer gave it.
+    /// Reason text supplied by the consumer.
     pub reason: String,
 }
 
@@ -120,21 +120,21 @@ impl Failure {
     }
 }
 
-/// What became of an item's deliveries so far. The value of one that is ready or delayed.
+/// Delivery history of an item. Stored as the value of the item's ready or delayed key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Past {
-    /// Deliveries so far: each has its own number, by which it is settled.
+    /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer uses to settle it.
     pub attempts: u32,
     /// Number of deliveries that do not count as attempts: released ones and shared losses.
     pub released: u32,
     pub failures: Vec<Failure>,
 }
 
-/// Stands where a failure's attempt would, which is never 0; behind it how many deliveries are no attempts.
+/// Marker written in place of a failure's attempt number, which is never 0. The `released` count follows the marker.
 const RELEASED: u32 = 0;
 
 impl Past {
-    /// Deliveries that count as attempts.
+    /// Returns the number of deliveries that count as attempts.
     pub fn tries(&self) -> u32 {
         self.attempts.saturating_sub(self.released)
     }
@@ -150,7 +150,8 @@ impl Past {
         self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss).count()
     }
 
-    /// Returns how long a suspect waits for a free consumer, and how long that consumer then receives nothing else.
+    /// Returns how long a suspect item waits for an idle consumer, and how long that consumer then receives nothing
+    /// else.
     pub fn isolation_ms(&self) -> u64 {
         ISOLATION_MS << self.shared_losses()
     }
@@ -162,7 +163,7 @@ impl Past {
         self.failures.push(failure);
     }
 
-    /// All but the attempts.
+    /// Writes all fields except `attempts`.
     pub(super) fn write_rest(&self, writer: &mut Writer) {
         self.failures.iter().for_each(|failure| failure.write(writer));
         if self.released > 0 {

@@ -1,13 +1,14 @@
 //! Isolates suspects: items whose consumer crashed while it held them.
 //!
-//! A crashed consumer loses all of its deliveries, and any of their items may have caused the crash. So they are
-//! delivered one at a time. If the consumer of one crashes too, that item is the cause.
+//! A crashed consumer loses all of its deliveries, and any of their items may have caused the crash. So those items are
+//! redelivered one at a time. If a consumer crashes on a single item, that item is the cause.
 //!
 //! - A suspect waits in the delayed state, and the queue header lists it.
-//! - A stream receives a suspect only if its consumer holds no other delivery. Else it skips suspects.
-//! - A receive call receives a suspect only if no other call of its consumer holds one. Other calls may hold ready items:
-//!   they can be threads of one worker, or workers that share a name.
-//! - A suspect that no free consumer received before its isolation ends becomes ready for all consumers.
+//! - A stream receives a suspect only if its consumer holds no other delivery. Otherwise the stream skips suspects.
+//! - A receive call receives a suspect only if no other call of its consumer holds one. Other calls may hold ready
+//!   items: they can be threads of one worker, or workers that share a name.
+//! - If no idle consumer receives a suspect before its isolation time ends, the suspect becomes ready for all
+//!   consumers.
 
 use std::cmp::Reverse;
 
@@ -18,10 +19,10 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::state::State;
 
-/// Maximum number of suspects in a queue header. Further ones become ready at once.
+/// Maximum number of suspects in a queue header. Further suspects become ready immediately.
 pub(crate) const MAX_SUSPECTS: usize = 128;
 
-/// Entry of the list in a queue header.
+/// An item that may have crashed its consumer, as listed in the queue header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Suspect {
     pub priority: u8,
@@ -36,7 +37,7 @@ impl Suspect {
 }
 
 impl Queue {
-    /// Adds an item, which has no state yet, to the suspects.
+    /// Adds an item that is currently in no state index to the suspects.
     pub fn add_suspect(
         &mut self,
         state: &mut State<'_>,
@@ -61,8 +62,8 @@ impl Queue {
         index.map(|index| self.header.suspects.remove(index)).is_some()
     }
 
-    /// Removes the next suspect from its state for delivery. Returns none if a ready item has a higher priority.
-    /// Discards expired suspects.
+    /// Removes the next suspect from the delayed index for delivery. Returns `None` if a ready item has a higher
+    /// priority. Discards expired suspects.
     pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(Spot, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.used_levels().next().is_some_and(|(ready, _)| ready > priority) {

@@ -1,4 +1,4 @@
-//! Documents: their headers, clocks and names, and what this replica holds of their contents.
+//! Reads the headers, clocks, paths and replica-local content of documents.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{
@@ -24,9 +24,9 @@ pub struct DocumentView {
     pub create_time: Timestamp,
     pub update_time: Timestamp,
     pub create_revision: Revision,
-    /// Of the last update or renaming.
+    /// Revision of the last update or rename.
     pub revision: Revision,
-    /// Updates pushed so far, and their bytes together.
+    /// Number of updates pushed so far. `bytes` is their total size.
     pub updates: u64,
     pub bytes: u64,
 }
@@ -44,13 +44,13 @@ pub struct StoredUpdate {
     pub revision: Revision,
     pub time: Timestamp,
     pub author: ParticipantName,
-    /// The session that pushed it, if one did.
+    /// The session that pushed the update, if any.
     pub session: Option<SessionId>,
     pub clocks: UpdateClocks,
     pub update: Bytes,
 }
 
-/// A document was made, renamed or deleted.
+/// Stored creation, rename or deletion of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredDocumentChange {
     pub revision: Revision,
@@ -74,7 +74,7 @@ pub fn document(
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
-/// The document of a number; none once it is deleted.
+/// Returns the document with this number, or `None` if it was deleted.
 pub fn document_by_number(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -85,7 +85,7 @@ pub fn document_by_number(
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
-/// Documents of a room after a path, ordered by path; at most `limit`.
+/// Returns up to `limit` documents of a room in path order, starting after the path `after`.
 pub fn list_documents(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -111,8 +111,8 @@ pub fn list_documents(
     Ok(documents)
 }
 
-/// Documents that were updated, renamed or made after a revision, in the order of their last change. Looks at each
-/// document of the room.
+/// Returns the documents that were created, updated or renamed after a revision, ordered by their last change. Scans
+/// all documents of the room.
 pub fn documents_changed(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -133,7 +133,7 @@ pub fn documents_changed(
     Ok(changed)
 }
 
-/// A document's clocks: what it holds of each client.
+/// Returns a document's state vector: the clock of each Yjs client.
 pub fn document_clocks(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -148,7 +148,7 @@ pub fn document_clocks(
     clocks.collect()
 }
 
-/// What a document holds of one client; 0 for one that it does not know.
+/// Returns a document's clock for one Yjs client, or 0 for an unknown client.
 pub fn document_clock(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -160,9 +160,9 @@ pub fn document_clock(
     Ok(clock.map_or(0, |clock| clock.0))
 }
 
-/// Whether a copy that has something of these clients is of a document that has left this path, by deletion or renaming or
-/// with its room. False for one that also has something of the document that is there now. Clients that identify no document
-/// are not compared.
+/// True if the state vector `copy` belongs to a document formerly at this path, which was renamed, deleted, or deleted
+/// with its room. False if `copy` also shares a Yjs client with the current document. Client ids too small to identify
+/// a document are ignored.
 pub fn is_copy_of_former_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -188,10 +188,10 @@ pub fn is_copy_of_former_document(
     Ok(false)
 }
 
-/// True when a client that followed the document at a path up to a revision has a copy of another document than the one
-/// that is there now. False when no document is remembered to have left the path: the client has no copy then.
+/// True if a client that watched `path` up to revision `up_to` has a copy of a different document than the current one.
+/// False if no former document is recorded for the path, because the client then has no copy.
 ///
-/// The room remembers a limited number of changes of names. Older ones are taken as if they had not happened.
+/// The room stores a limited number of path changes. Older changes are ignored.
 pub fn followed_former_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -200,7 +200,7 @@ pub fn followed_former_document(
     up_to: Revision,
 ) -> Result<bool, TableError> {
     let (keys, present) = (Keys::new(group), document(reads, group, room, path)?);
-    // A document that has not changed since has not moved either.
+    // A document that is unchanged since `up_to` has not been renamed either.
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
         return Ok(false);
     }
@@ -212,7 +212,7 @@ pub fn followed_former_document(
     let range = keys.document_changes_after(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
-        // The first change of the path tells what was there before it.
+        // The first later change to the path shows which document was at the path before.
         match &change {
             PathChange::Created { path: to } | PathChange::Renamed { to, .. } if to == path => return Ok(true),
             PathChange::Deleted { path: from } | PathChange::Renamed { from, .. } if from == path => {
@@ -224,7 +224,7 @@ pub fn followed_former_document(
     Ok(false)
 }
 
-/// The records of documents that have left a path, also of those in former rooms of the same name.
+/// Returns the records of documents formerly at a path, including those from earlier rooms of the same name.
 fn former_documents<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &Keys,
@@ -239,9 +239,8 @@ fn former_documents<'a>(
     Ok(reads.scan(&range.start, &range.end))
 }
 
-/// The updates that this replica keeps after a revision, oldest first: at most `limit`, and none more once `max_bytes`
-/// are reached; one at least if there is any. They are all there are if the revision is not below the local header's
-/// `kept_from`.
+/// Returns this replica's stored updates after a revision, oldest first, up to `limit` and `max_bytes`, but at least
+/// one if any exists. No update is missing if `after` is at least the local header's `kept_from`.
 pub fn document_updates(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -265,7 +264,7 @@ pub fn document_updates(
     Ok(updates)
 }
 
-/// How this replica holds a document; none before its first base.
+/// Returns a document's compaction state on this replica, or `None` before the first document compaction.
 pub fn local_header(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -275,7 +274,7 @@ pub fn local_header(
     load(reads, &Keys::new(group).local_header(room, number))
 }
 
-/// The whole base of a document; none before its first.
+/// Returns the compacted base of a document, or `None` before the first document compaction.
 pub fn document_base(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -294,8 +293,8 @@ pub fn document_base(
     Ok(Some(base.freeze()))
 }
 
-/// Changes of documents' names after a revision, oldest first; at most `limit`. Those up to
-/// [`document_changes_trimmed_to`] are forgotten.
+/// Returns up to `limit` document creations, renames and deletions after a revision, oldest first. Changes up to
+/// [`document_changes_trimmed_to`] are no longer stored.
 pub fn document_changes(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -314,7 +313,7 @@ pub fn document_changes(
     changes.collect()
 }
 
-/// The revision of the newest change of a name that is forgotten; 0 when none is.
+/// Returns the revision of the newest trimmed path change, or 0 if none was trimmed.
 pub fn document_changes_trimmed_to(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

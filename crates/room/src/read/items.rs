@@ -1,7 +1,7 @@
-//! Items of queues where they stand.
+//! Reads the items of a queue by state.
 //!
-//! An item of a pack has no key that says where it stands; one is made for it here, so that all of a place are in one
-//! order and a position among them means the same whether the item lies in a pack or not.
+//! A packed item has no key in a state index, so this module builds the key that the item would have. Packed and
+//! unpacked items of a state then sort in one order, and a page position has the same meaning for both.
 
 use std::iter::Peekable;
 
@@ -22,17 +22,17 @@ use crate::room::RoomHeader;
 use crate::state::load;
 use crate::{DeadLetter, DeliveredItem, RoomState, TableError, TableReads};
 
-/// Which items are asked for.
+/// State of an item in its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ItemPlace {
     Ready,
     InFlight,
     Delayed,
-    /// Behind another of their group.
+    /// Waiting for an earlier item of the same group.
     Grouped,
 }
 
-/// An item where it stands.
+/// An item with its current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ItemView {
     pub number: u64,
@@ -47,35 +47,36 @@ pub struct ItemView {
     pub expires: Option<Timestamp>,
     /// Deliveries so far.
     pub attempts: u32,
-    /// Of one that is delayed.
+    /// Time at which a delayed item becomes ready.
     pub due: Option<Timestamp>,
-    /// Of one in flight: who holds it, and until when.
+    /// Consumer and lease deadline of an in-flight item.
     pub held: Option<(String, Timestamp)>,
     pub dead: Option<DeadLetter>,
 }
 
 impl ItemView {
-    /// Number of bytes that count towards a page: the item, and what the failures of a dead letter say, which may be more.
+    /// Returns the bytes that count towards a page's size: the item plus a dead letter's failure texts, which may be
+    /// larger than the item.
     pub fn page_bytes(&self) -> usize {
         let failures = self.dead.iter().flat_map(|dead| &dead.failures);
         self.item.len() + failures.map(|failure| failure.consumer.len() + failure.reason.len()).sum::<usize>()
     }
 }
 
-/// Items, and the position of the last of them.
+/// A page of items, and the position of the last item.
 pub type ItemsPage = (Vec<ItemView>, Option<Vec<u8>>);
 
-/// An item where it stands: a key of that place and its value, as they are or would be.
+/// An item's key and value in a state index. For a packed item, both are built on the fly.
 struct Standing {
     key: Bytes,
     value: Bytes,
     number: u64,
-    /// Of one that lies in a pack.
+    /// The item's content, if the item is in a pack.
     packed: Option<Item>,
 }
 
 impl Standing {
-    /// The item; none if its room is being deleted.
+    /// Returns the item's content, or `None` if its room is being deleted.
     fn item(
         &mut self,
         reads: &(impl TableReads + ?Sized),
@@ -91,8 +92,8 @@ impl Standing {
 
 type Stands<'r> = Box<dyn Iterator<Item = Result<Standing, TableError>> + 'r>;
 
-/// Items of a queue in one place, in its order, from behind a position on: at most so many, and about so many bytes.
-/// Returns them with the position of the last.
+/// Returns a page of a queue's items in one state, starting after the position `after`, with at most `limit` items and
+/// about `max_bytes`. Also returns the position of the last item.
 pub fn items(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -183,7 +184,7 @@ fn all_of(keys: &Keys, (room, queue): (RoomUid, QueueNumber), place: ItemPlace) 
     }
 }
 
-/// All that stand in a place behind a position, in its order.
+/// Iterates over the items in one state, in index order, starting after the position `after`.
 fn standing<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: &Keys,
@@ -196,7 +197,7 @@ fn standing<'r>(
     let behind = after.map_or_else(Vec::new, |position| [&range.start[..], position, &[0]].concat());
     let from = match (after, place) {
         (Some(_), _) => behind.clone(),
-        // Not over what was delivered before.
+        // Start at the first ready item, to skip the tombstones of delivered items.
         (None, ItemPlace::Ready) => match header.used_levels().next() {
             Some((priority, level)) => keys.ready(room, queue, priority, level.from),
             None => keys.ready(room, queue, 0, 0),
@@ -211,7 +212,7 @@ fn standing<'r>(
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
 }
 
-/// Those of packs, from a key on; all where it is empty.
+/// Iterates over the packed items in one state, starting at the key `from`. An empty key selects all items.
 fn packed<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: Keys,
@@ -220,7 +221,7 @@ fn packed<'r>(
     place: ItemPlace,
     from: Vec<u8>,
 ) -> Stands<'r> {
-    // A position inside the place says from which number on; fresh items are of the lowest priority.
+    // A position within this index gives the item number to start from. Packed items have the lowest priority.
     let first_of_place = match place {
         ItemPlace::Ready => keys.ready(room, queue, 0, 0),
         ItemPlace::InFlight => keys.in_flight(room, queue, 0),
@@ -247,7 +248,7 @@ fn packed<'r>(
     Box::new(items.filter(move |standing| standing.as_ref().map_or(true, |standing| standing.key[..] >= from[..])))
 }
 
-/// The oldest item that was never delivered and asks for nothing.
+/// Returns the oldest never-delivered item without options.
 pub(super) fn first_fresh(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -258,7 +259,7 @@ pub(super) fn first_fresh(
     Ok(first.and_then(|standing| standing.packed))
 }
 
-/// Items of a pack in one place, from the number `next` on.
+/// Returns the items of a pack that are in the given state, starting at item number `next`.
 fn standing_in(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -273,7 +274,7 @@ fn standing_in(
     if places.is_empty() {
         return Ok(Vec::new());
     }
-    // Missing only where the room is being deleted.
+    // The bodies are missing only while the room is being deleted.
     let Some(bodies) = load::<Bodies>(reads, &keys.bodies(room, queue, first))? else { return Ok(Vec::new()) };
     let stand = |at: u32| {
         let number = first + u64::from(at);
@@ -289,7 +290,7 @@ fn standing_in(
     Ok(places.into_iter().map(stand).collect())
 }
 
-/// Two that are in order, as one.
+/// Merges two sorted iterators into one sorted iterator.
 struct Merged<'r> {
     one: Peekable<Stands<'r>>,
     other: Peekable<Stands<'r>>,
@@ -341,7 +342,8 @@ fn view(number: u64, place: ItemPlace, item: Item, key: &[u8], value: Bytes) -> 
     })
 }
 
-/// What a participant's consumer took and still holds, after an item; at most so many bytes, but one at least.
+/// Returns the unexpired deliveries that a participant's consumer holds, starting after item number `after`. Stops
+/// after the item that reaches `max_bytes`.
 #[expect(clippy::too_many_arguments, reason = "a queue, a consumer, and where to go on")]
 pub fn held(
     reads: &(impl TableReads + ?Sized),
@@ -383,7 +385,7 @@ pub fn held(
     Ok(held)
 }
 
-/// The attempt that a receiver holds an item by, if one does.
+/// Returns the attempt number of an item's current delivery, or `None` if the item is not in flight.
 pub fn attempt_in_flight(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -1,4 +1,4 @@
-//! The room's log.
+//! Reads the room's message log.
 
 use bytes::Bytes;
 use conclave_types::{GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
@@ -14,7 +14,7 @@ pub struct StoredMessage {
     pub revision: Revision,
     pub time: Timestamp,
     pub sender: ParticipantName,
-    /// The session that posted it, if one did.
+    /// The session that posted the message, if any.
     pub session: Option<SessionId>,
     /// `NewMessage` as the client sent it.
     pub message: Bytes,
@@ -22,18 +22,18 @@ pub struct StoredMessage {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageLogView {
-    /// Messages that are kept, and their bytes.
+    /// Number of stored messages. `bytes` is their total size.
     pub count: u64,
     pub bytes: u64,
-    /// Messages up to here are gone, those after it are kept; 0 when none is gone.
+    /// Messages up to this revision were trimmed, and all later messages are stored. 0 if none was trimmed.
     pub trimmed_to: Revision,
     /// The revision of the newest message; 0 before the first.
     pub last: Revision,
     pub retention: MessageRetention,
 }
 
-/// Messages after a revision, oldest first: at most `limit`, and none more once `max_bytes` are reached; one at least
-/// if there is any. What [`message_log`] calls trimmed is left out without a word.
+/// Returns the messages after a revision, oldest first, up to `limit` and `max_bytes`, but at least one if any exists.
+/// Trimmed messages (see [`message_log`]) are skipped silently.
 pub fn messages(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -43,7 +43,7 @@ pub fn messages(
     max_bytes: usize,
 ) -> Result<Vec<StoredMessage>, TableError> {
     let keys = Keys::new(group);
-    // Messages up to there are deleted: a scan would pass over the marks of all of them.
+    // Start after the trimmed messages, so the scan skips their tombstones.
     let after = after.max(log(reads, &keys, room)?.trimmed_to);
     let range = keys.messages_after(room, after);
     let (mut messages, mut bytes) = (Vec::new(), 0usize);
@@ -59,7 +59,7 @@ pub fn messages(
     Ok(messages)
 }
 
-/// What the room's log holds, and where it begins.
+/// Returns the size, revision range and retention limits of the room's message log.
 pub fn message_log(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

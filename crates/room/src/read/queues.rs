@@ -1,4 +1,4 @@
-//! Queues: their sizes and settings, their items and consumers.
+//! Reads the sizes, settings, statistics and consumers of queues.
 
 use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
 
@@ -18,20 +18,20 @@ pub struct QueueView {
     pub name: QueueName,
     pub create_time: Timestamp,
     pub settings: QueueSettings,
-    /// Items that wait for a receiver.
+    /// Number of items that are ready for delivery.
     pub ready: u64,
-    /// Items that a receiver holds.
+    /// Number of leased items.
     pub leased: u64,
-    /// Items that wait for their time.
+    /// Number of items whose delay has not ended.
     pub delayed: u64,
     /// Delayed items that a consumer without deliveries may receive earlier.
     pub suspects: u64,
-    /// Items that wait behind another of their group.
+    /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,
     /// Bytes of all items.
     pub bytes: u64,
     pub totals: QueueTotals,
-    /// Only one that is told of as a change may be.
+    /// True if the queue was deleted. Only [`queues_changed`] returns deleted queues.
     pub is_deleted: bool,
 }
 
@@ -43,7 +43,7 @@ impl QueueView {
         QueueView { name, create_time, settings, ready, leased, delayed, suspects, grouped, bytes, totals, is_deleted }
     }
 
-    /// Whether a receive may take something.
+    /// True if the queue is active, has an item to deliver and is below its in-flight limit.
     pub fn hands_out(&self) -> bool {
         self.settings.state == QueueState::Active
             && self.ready + self.suspects > 0
@@ -51,21 +51,21 @@ impl QueueView {
     }
 }
 
-/// What is told of a queue beside its sizes.
+/// Statistics of a queue other than its sizes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueueStats {
-    /// When the oldest item that is ready was sent.
+    /// Send time of the oldest ready item.
     pub oldest: Option<Timestamp>,
-    /// Items a second, over the last whole 10 seconds.
+    /// Items per second in the last complete 10-second window.
     pub sent_rate: f64,
     pub delivered_rate: f64,
     pub acked_rate: f64,
-    /// Where dead letters of the queue go, and how many are there.
+    /// Name of the dead-letter queue. `dead_letters` is the number of items in that queue.
     pub dead_letter_queue: QueueName,
     pub dead_letters: u64,
 }
 
-/// A consumer that holds something.
+/// A consumer that holds at least one lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerView {
     pub name: String,
@@ -95,7 +95,7 @@ pub(super) fn find(
     Ok(named(reads, keys, room, &keys.queue_header(room, number))?.map(|header| (number, header)))
 }
 
-/// What a queue's sizes do not say. `clock` is the shard's, or later.
+/// Returns a queue's oldest send time, rates and dead-letter count. `clock` must not be earlier than the shard's clock.
 pub fn queue_stats(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -130,7 +130,7 @@ pub fn queue_stats(
     }))
 }
 
-/// What a consumer holds of a queue.
+/// Returns the number of leases that a consumer holds on a queue.
 pub fn held_by(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -167,7 +167,7 @@ fn find_consumer(
     load(reads, &keys.consumer(room, number, consumer))
 }
 
-/// Consumers of a queue that hold something, by name; at most `limit`.
+/// Returns up to `limit` consumers that hold leases on a queue, ordered by name.
 pub fn consumers(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -189,7 +189,7 @@ pub fn consumers(
         .collect()
 }
 
-/// Queues of a room after a name, ordered by name; at most `limit`.
+/// Returns up to `limit` queues of a room in name order, starting after the name `after`.
 pub fn list_queues(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -214,8 +214,8 @@ pub fn list_queues(
     Ok(queues)
 }
 
-/// Queues that changed after a revision, each with the revision of its last change, in that order. Those that were
-/// deleted are among them for ten minutes at least.
+/// Returns the queues that changed after a revision, each with the revision of its last change, ordered by that
+/// revision. Deleted queues are included for at least ten minutes.
 pub fn queues_changed(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -1,12 +1,12 @@
-//! What became of requests that may be made again.
+//! Reads the outcomes that are stored for retried requests.
 
 use conclave_types::{DocumentPath, GroupId, ParticipantName, ProjectId, RoomUid};
 
 use crate::keys::Keys;
 use crate::{Outcome, TableError, TableReads, request};
 
-/// The outcome of an update that was pushed under a request id, for whoever has to know before it makes the update: none
-/// if there was none, or if it is forgotten.
+/// Returns the stored outcome of a push with this request id, so the caller can detect a retry before building the
+/// update. Returns `None` if there was no such push or its outcome has expired.
 pub fn push_outcome(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

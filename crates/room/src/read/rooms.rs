@@ -1,4 +1,4 @@
-//! Rooms by name, by uid and in lists.
+//! Looks up rooms by name or uid, and lists rooms.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub struct RoomRecord {
     pub revision: Revision,
     pub metadata: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
-    /// How much of its log the room keeps.
+    /// Retention limits of the room's message log.
     pub retention: MessageRetention,
 }
 
@@ -40,7 +40,7 @@ pub fn find_room(
     Ok(number.map(|number| RoomUid { slot, number }))
 }
 
-/// A room with all that is written about it; also while it is being deleted.
+/// Returns a room with its metadata and annotations, even while the room is being deleted.
 pub fn room(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -80,10 +80,10 @@ pub fn revision(
     Ok(header.filter(|header| header.state == RoomState::Active).map(|header| header.revision))
 }
 
-/// Rooms of a project after a position, ordered by slot and name; at most `limit`.
+/// Returns up to `limit` rooms of a project, ordered by slot and name, starting after the position `after`.
 ///
-/// The directory is ordered by slot first, so this hops from slot to slot: the cost is the slots of the shard and the
-/// rooms returned, whatever other projects have.
+/// The directory is ordered by slot first, so the scan seeks from slot to slot. The cost depends on the shard's slots
+/// and the rooms returned, not on the rooms of other projects.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -98,7 +98,7 @@ pub fn list_rooms(
     };
     let mut rooms = Vec::new();
     loop {
-        // Where to look next, once something of another project is met.
+        // Key to seek to when the scan reaches a room of another project.
         let mut hop = None;
         for pair in reads.scan(&from, &keys.directory_end()) {
             if rooms.len() >= limit {

@@ -1,4 +1,4 @@
-//! Versions of documents, and what a document held there.
+//! Reads the versions of a document and its content at a version.
 
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, Timestamp};
@@ -11,23 +11,23 @@ use crate::{TableError, TableReads};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VersionView {
-    /// What it is called by: the room's revision at which it was made.
+    /// Identifier of the version: the room's revision at which the version was created.
     pub version: Revision,
     pub create_time: Timestamp,
-    /// When the document was last changed before.
+    /// Time of the document's last change before this version.
     pub change_time: Timestamp,
-    /// None when the host made it by itself.
+    /// `None` if the host created the version automatically.
     pub author: Option<ParticipantName>,
     pub label: String,
-    /// Made by the host; it may go when it is old.
+    /// True if the host created the version. Old automatic versions may be deleted.
     pub automatic: bool,
-    /// Of the document then, as the leader held it.
+    /// Size of the leader's copy of the document when the version was created.
     pub bytes: u64,
-    /// Updates that were pushed until then.
+    /// Number of updates pushed before this version.
     pub updates: u64,
 }
 
-/// What a document held at a moment: a base, if there was one, and the updates behind it.
+/// Content of a document at one revision: the compacted base, if any, and the updates after that base.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DocumentContent {
     pub base: Option<Bytes>,
@@ -49,7 +49,7 @@ pub fn document_versions(
     Ok(known.map(view).collect())
 }
 
-/// What a document held at one of its versions.
+/// Returns the content of a document at one of its versions.
 pub fn document_at(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

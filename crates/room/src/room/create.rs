@@ -1,4 +1,5 @@
-//! Creates a room. Numbers count up and are never reused, so a room made again under an old name is another room.
+//! Creates a room. Room numbers increase and are never reused, so a room recreated under an old name is a different
+//! room.
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
 

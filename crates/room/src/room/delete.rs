@@ -1,4 +1,5 @@
-//! Deletes a room: gone for everybody at once, its data in steps ([`super::purge`]).
+//! Deletes a room. The room disappears for all clients immediately, and its data is deleted incrementally
+//! ([`super::purge`]).
 
 use conclave_types::RoomUid;
 

@@ -1,10 +1,10 @@
-//! Removes the data of a deleted room, one step at a time.
+//! Removes the data of a deleted room, in bounded steps.
 //!
-//! A step that does not finish puts itself behind all that is due by now, so that a large room does not hold up the
-//! leases of others. The header goes last: while it stands, the room's uid is known to be deleting.
-//! Documents of the room are remembered as those that are deleted by name ([`crate::document::former`]).
-//! What the replica holds of documents in its own form is not looked at: it goes by [`crate::local::sweep`].
-//! Invariant: when the header is gone, no replicated key and no due entry of the room is left.
+//! An unfinished step reschedules itself after all work that is already due, so a large room does not delay lease
+//! expiry in other rooms. The header is deleted last, because it marks the room's uid as being deleted. The room's
+//! documents are recorded as former documents, like individually deleted ones ([`crate::document::former`]).
+//! Replica-local document data is removed separately, by [`crate::local::sweep`]. Invariant: once the header is
+//! deleted, no replicated key and no due entry of the room is left.
 
 use conclave_types::{DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
 
@@ -19,13 +19,14 @@ use crate::session::SessionRecord;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Most keys of one room removed by one `Advance`: a quarter of its usual limit is left to others.
+/// Maximum number of one room's keys that one `Advance` deletes. This leaves a quarter of the usual `Advance` limit for
+/// other work.
 const STEP_KEYS: usize = 384;
-/// Most documents of one step.
+/// Maximum number of documents in one step.
 const STEP_DOCUMENTS: usize = 32;
-/// Clients of documents after which a step takes no other document: it reads them all.
+/// Number of Yjs client ids read after which a step takes no further document.
 const STEP_CLIENTS: usize = 4_096;
-/// Most bytes of values that one step reads over.
+/// Maximum bytes of values that one step reads.
 const STEP_BYTES: usize = 4 << 20;
 
 pub(crate) fn purge(
@@ -56,19 +57,19 @@ pub(crate) fn purge(
     Ok(())
 }
 
-/// What one step removes.
+/// The data that one purge step removes.
 #[derive(Default)]
 struct Step {
     doomed: Vec<Doomed>,
-    /// Documents among it that are to be remembered.
+    /// Removed documents that must be recorded as former documents.
     documents: Vec<Leaving>,
-    /// Items of queues among it.
+    /// Item counts of the removed queues.
     backlog: Backlog,
-    /// It is the rest.
+    /// True if this step removes all remaining data.
     is_last: bool,
 }
 
-/// A document that goes with its room.
+/// A document that is deleted with its room.
 struct Leaving {
     path: DocumentPath,
     clients: Vec<YjsClient>,
@@ -79,9 +80,9 @@ type Doomed = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
-    // At level 1 a step ends where version 0.1.0 ends it, however many documents it has.
+    // At feature level 1, a step must end where it ends in version 0.1.0, regardless of its number of documents.
     let remembers_documents = state.level >= FeatureLevel(2);
-    // The names in the labels are wanted until the last document is gone.
+    // Keep the labels until the last document is removed, because they contain the project and room name.
     let from = if remembers_documents { behind(state.keys.room_labels(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {

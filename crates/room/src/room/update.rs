@@ -1,4 +1,4 @@
-//! Changes what users wrote about a room, and what it keeps of its log.
+//! Updates a room's metadata, annotations and message retention limits.
 
 use conclave_types::RoomUid;
 

@@ -1,13 +1,14 @@
-//! Attaches a client to a session that it resumes, and fences off its older streams.
+//! Attaches a client to a session that it resumes, and fences off the session's older streams.
 //!
-//! The token that the client presents says when it was issued. `issued` must not be later than the clock of the entry
-//! that attached (for a new session: than its first durable frame's). An attach counts as activity, so a record that
-//! existed when the token was issued is still there 10 minutes later. Hence, with no record and a younger token, the
-//! session never had one: nothing can have been forgotten, and a record is made now, to fence frames of the old stream
-//! that may still be under way.
+//! The client's resume token contains its issue time. `issued` must not be later than the clock of the entry that
+//! attached, or for a new session, of its first durable frame. An attach counts as activity, so a record that existed
+//! when the token was issued still exists 10 minutes later. So if there is no record and the token is more recent than
+//! that, the session never had a record and no outcome was lost. A record is then created, to fence off frames of the
+//! old stream that may still be in transit.
 //!
-//! An attach whose Welcome is lost is tried again with the same token. So a token is refused only once a newer
-//! attachment has sent a durable frame; until then the latest to attach takes over, and older streams end. A host that stamps a little late is forgiven [`ISSUED_SLACK_MS`].
+//! If the Welcome is lost, the client retries the attach with the same token. So a token is refused only after a newer
+//! attachment has sent a durable frame. Until then the latest attach takes over, and older streams end. An issue time
+//! that is late by up to [`ISSUED_SLACK_MS`] is tolerated.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{AttachmentNumber, ParticipantName, RoomUid, SessionId, Timestamp};
@@ -17,7 +18,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, Refusal};
 
-/// How much later than the attaching entry a token may claim to be issued.
+/// Maximum time by which a token's issue time may be later than the entry that attached the session.
 const ISSUED_SLACK_MS: u64 = 5_000;
 
 /// Attaches a client to a session that it resumes. A new session needs no command: its record is made by its first
@@ -29,9 +30,9 @@ pub struct AttachSession {
     pub owner: ParticipantName,
     /// The attachment number of the presented token.
     pub presented: AttachmentNumber,
-    /// When the presented token was issued, on the applied clock.
+    /// Issue time of the presented token, on the applied clock.
     pub issued: Timestamp,
-    /// The client has unacknowledged durable frames: a session that expired cannot be renewed silently.
+    /// True if the client has unacknowledged durable frames. An expired session then cannot be renewed silently.
     pub unacknowledged: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Forgets a session that sent no durable frame for 10 minutes, with the outcomes kept for it.
+//! Deletes a session and its stored outcomes after 10 minutes without a durable frame.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{RoomUid, SessionId, Timestamp};

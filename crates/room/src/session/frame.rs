@@ -1,7 +1,7 @@
-//! Runs a durable frame of a session: once, in order, with the outcome kept.
+//! Applies a durable frame of a session once and in order, and stores the outcome for retries.
 //!
-//! Session-level refusals (superseded, foreign, not applied, room gone) leave no trace at all; a refusal by the command
-//! itself is an outcome like any other, and the same frame sent again gets it again.
+//! Session-level refusals (superseded, wrong owner, not applied, room deleted) are not stored. A refusal by the command
+//! itself is stored like any other outcome, so a resent frame gets the same refusal.
 
 use super::{SessionRecord, kept};
 use crate::state::State;
@@ -19,7 +19,7 @@ pub(crate) fn run(state: &mut State<'_>, frame: SessionFrame, operation: Operati
         Some(record) if frame.attachment < record.attachment => Ok(Outcome::Refused(Refusal::Superseded)),
         Some(record) if frame.sequence <= record.last => repeat(state, frame, record),
         Some(_) => first_time(state, frame, operation),
-        // Sequences are numbered from 1, and no reply can be held before its frame is sent.
+        // Sequence numbers start at 1, and a client cannot acknowledge a reply before sending its frame.
         None if frame.sequence <= frame.acknowledged => Ok(Outcome::Refused(Refusal::NotApplied)),
         None => first_time(state, frame, operation),
     }

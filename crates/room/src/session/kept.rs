@@ -1,4 +1,4 @@
-//! The outcomes that a session's record keeps for repetition, one key for each entry, and how they are found.
+//! Stores and looks up a session's outcomes for retries, with one key per log entry.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::state::{State, load};
 use crate::{Outcome, TableError, kept_outcome};
 
-/// One key's kept outcomes: those of one entry.
+/// Sequence range and number of the outcomes stored under one key, all from the same log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KeptRange {
     pub first: Sequence,
@@ -18,18 +18,18 @@ pub(crate) struct KeptRange {
     pub count: u32,
 }
 
-/// The outcomes of one session in the entry that is being applied; becomes one key at its end.
+/// Outcomes of one session in the log entry being applied. They are stored under one key when the entry ends.
 ///
-/// They lie in one buffer, as they are stored: most entries have hundreds, and each is a few bytes.
+/// The outcomes are encoded into one buffer, because most entries have hundreds of outcomes of a few bytes each.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct OpenOutcomes {
     encoded: Writer,
-    /// Where the outcome of each sequence lies there.
+    /// Byte range in `encoded` of the outcome for each sequence number.
     outcomes: Vec<(Sequence, Range<usize>)>,
 }
 
 impl OpenOutcomes {
-    /// Adds the outcome of a sequence above all before it.
+    /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
         let outcome = self.encoded.short(|writer| kept_outcome::write(outcome, writer))?;
@@ -81,7 +81,7 @@ impl Record for OpenOutcomes {
     }
 }
 
-/// The outcome kept for a sequence, if there is one.
+/// Returns the stored outcome for a sequence number, if any.
 pub(crate) fn find(
     state: &mut State<'_>,
     room: RoomUid,

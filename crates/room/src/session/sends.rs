@@ -1,9 +1,10 @@
-//! Sends of one session to one queue that follow one another in an entry: the most there is of most entries.
+//! Applies consecutive sends from one session to one queue as a single run. Such sends make up most of a typical log
+//! entry.
 //!
-//! Each has its own revision, item numbers and outcome, whether it is a command or one of [`Operation::SendRun`]. What
-//! they have in common (the room, the session's record, the queue) is found once and stored once for all, which is half of
-//! what a send costs. Only sends that cannot be refused are taken; the first that could be ends the run and goes its own
-//! way.
+//! Each send still gets its own revision, item numbers and outcome, whether it is a separate command or part of an
+//! [`Operation::SendRun`]. The shared records (room, session and queue) are loaded and stored once per run, which saves
+//! half the cost of a send. A run includes only sends that cannot be refused. The first send that could be refused ends
+//! the run and is applied separately.
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
@@ -16,16 +17,16 @@ use crate::state::{Actor, State};
 use crate::{Command, Operation, Origin, Outcome, SessionFrame, TableError};
 
 pub(crate) struct Sends {
-    /// Who sends; the sequences are those of the first.
+    /// Session frame of the first send of the run.
     frame: SessionFrame,
     room: RoomHeader,
     record: SessionRecord,
     queue: Queue,
-    /// Of the session in this entry, also from before the run.
+    /// All outcomes of the session in this log entry, including those from before the run.
     outcomes: OpenOutcomes,
 }
 
-/// A send by a session, in its room, of items that ask for nothing; or a run of them.
+/// One or more sends of items without options, from a session to a queue in the session's own room.
 struct PlainSend<'a> {
     frame: &'a SessionFrame,
     queue: &'a QueueName,
@@ -50,7 +51,8 @@ impl PlainSend<'_> {
 }
 
 impl Sends {
-    /// Begins a run if `command` can be in it, and `next` too or there are several in the first.
+    /// Starts a run if `command` qualifies and either contains several sends or is followed by a `next` that also
+    /// qualifies.
     pub fn begin(
         state: &mut State<'_>,
         command: &Command,
@@ -78,7 +80,7 @@ impl Sends {
         Ok(Some(sends))
     }
 
-    /// Whether a command that follows belongs to the run and is sure to take effect.
+    /// True if the command can join this run and cannot be refused.
     pub fn fits(&self, command: &Command) -> bool {
         let Some(PlainSend { frame, queue, sender, items, frames }) = PlainSend::of(command) else { return false };
         frame.session == self.frame.session
@@ -88,12 +90,12 @@ impl Sends {
             && frame.sequence > self.record.last
             && frame.sequence.0.checked_add(frames as u64).is_some()
             && *queue == self.queue.header.name
-            // One actor is told to watchers for all.
+            // Watchers see a single sender for the whole run.
             && *sender == self.frame.owner
             && self.queue.has_room(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
     }
 
-    /// Runs a command that fits, and adds its outcomes.
+    /// Applies a command that [`Self::fits`] accepted, and appends its outcomes.
     pub fn take(
         &mut self,
         state: &mut State<'_>,
@@ -120,7 +122,7 @@ impl Sends {
         Ok(())
     }
 
-    /// Stores what the run changed.
+    /// Stores the room, session and queue records that the run changed.
     pub fn end(self, state: &mut State<'_>) -> Result<(), TableError> {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;

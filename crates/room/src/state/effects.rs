@@ -1,7 +1,7 @@
-//! The effects of an entry.
+//! Collects the effects of one log entry.
 //!
-//! Effects of the running command wait until it is kept; those of a refused one are never seen. What a queue says of
-//! itself is said once an entry, however many commands changed it.
+//! A command's effects are buffered until the command succeeds, and are dropped if it is refused. A queue's effects are
+//! emitted once per entry, however many commands changed the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use conclave_types::{ParticipantName, QueueName, RoomUid, SessionId};
 use crate::keys::QueueNumber;
 use crate::{Effect, Origin};
 
-/// Who runs a command, as watchers are told.
+/// Participant and session to which watchers see a change attributed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub participant: Option<ParticipantName>,
@@ -28,7 +28,7 @@ impl Actor {
         }
     }
 
-    /// Who did two things together: only what holds for both.
+    /// Merges two actors, keeping only the fields on which they agree.
     fn and(&mut self, other: &Actor) {
         if self.participant != other.participant {
             self.participant = None;
@@ -60,14 +60,13 @@ impl Effects {
         self.changed_by_command.push((room, queue));
     }
 
-    /// Forgets what the running command did.
+    /// Discards the effects of the current command.
     pub fn drop_command(&mut self) {
         self.of_command.clear();
         self.changed_by_command.clear();
     }
 
-    /// The running command counts: its effects become the entry's, each queue and
-    /// consumer woken once.
+    /// Adds the current command's effects to the entry's effects. Each queue and consumer is woken at most once.
     pub fn keep_command(&mut self, actor: &Actor) {
         for effect in self.of_command.drain(..) {
             let is_new = match &effect {
@@ -86,12 +85,13 @@ impl Effects {
         }
     }
 
-    /// The queues that the entry changed, and who did.
+    /// Returns the queues that the entry changed, each with the actor of the changes.
     pub fn take_queues_changed(&mut self) -> BTreeMap<QueueId, Actor> {
         std::mem::take(&mut self.queues_changed)
     }
 
-    /// Hands out the entry's effects with `changes` of queues: first what watchers are told, in order of revision.
+    /// Returns the entry's effects together with the queue `changes`. Changes for watchers come first, ordered by
+    /// revision.
     pub fn take(&mut self, changes: Vec<Effect>) -> Vec<Effect> {
         self.queues_woken.clear();
         self.consumers_freed.clear();

@@ -1,4 +1,4 @@
-//! The records that are kept decoded: how each is found, read and set.
+//! Reads and writes the records that are cached in decoded form.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl State<'_> {
         records.rooms.get(&room, || load(overlay, &keys.room_header(room))).map(Option::<&_>::copied)
     }
 
-    /// The room's present revision, for a command that participants cannot see.
+    /// Returns the room's current revision, for a command that makes no visible change.
     pub fn revision(&mut self, room: RoomUid) -> Result<Revision, TableError> {
         Ok(self.room(room)?.map(|header| header.revision).unwrap_or_default())
     }
@@ -37,7 +37,7 @@ impl State<'_> {
         self.records.rooms.set(room, header);
     }
 
-    /// The room's next revision, for a command that participants can see. At most once a command.
+    /// Allocates the room's next revision, for a command that makes a visible change. Call at most once per command.
     pub fn next_revision(&mut self, room: RoomUid) -> Result<Revision, TableError> {
         let mut header = self.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
         header.revision = header.revision.next();
@@ -55,7 +55,7 @@ impl State<'_> {
         self.records.queue_numbers.set((room, name), number);
     }
 
-    /// The header of a queue whose number is known.
+    /// Returns the header of a queue that must exist.
     pub fn queue(&mut self, room: RoomUid, queue: QueueNumber) -> Result<QueueHeader, TableError> {
         self.find_queue(room, queue)?.ok_or_else(|| damaged("queue header", "missing"))
     }
@@ -67,13 +67,13 @@ impl State<'_> {
     }
 
     pub fn set_queue(&mut self, room: RoomUid, queue: QueueNumber, header: Option<QueueHeader>) {
-        // Whoever changes a queue has read it.
+        // The old header is cached, because callers read a queue before changing it.
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
         self.count_backlog(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
         self.records.queues.set((room, queue), header);
     }
 
-    /// What was a part of the shard's backlog is so much now.
+    /// Updates the shard's item totals after one queue's counts changed from `before` to `now`.
     pub fn count_backlog(&mut self, before: Backlog, now: Backlog) {
         self.shard.backlog = self.shard.backlog.after(before, now);
     }
@@ -91,7 +91,7 @@ impl State<'_> {
         Ok(records.in_flight.get(&key, load)?.cloned())
     }
 
-    /// As [`Self::in_flight`], of leases that need not be read.
+    /// Like [`Self::in_flight`], but checks only the cache and never reads storage.
     pub fn decoded_in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Option<Arc<InFlight>> {
         self.records.in_flight.peek(&(room, queue, item)).cloned()
     }
@@ -105,7 +105,7 @@ impl State<'_> {
         self.records.in_flight.follow((room, queue, item), in_flight);
     }
 
-    /// An item in its pack, if it came in one that is still there. It may have left it.
+    /// Returns the pack in which an item was sent, if that pack still exists. The item itself may have left the pack.
     pub fn packed(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<Packed>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let found = |first: u64, pack: &Arc<Pack>| {
@@ -118,7 +118,7 @@ impl State<'_> {
             return Ok(Some(packed));
         }
         let mut last = None;
-        // Most packs that are not decoded hold a single item, and then so do up to 127 packs before it.
+        // Try the item's own number first: most uncached packs hold one item, and then so do up to 127 earlier packs.
         for from in [item, first_pack_of(item)] {
             for pack in packs_from(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
@@ -141,19 +141,19 @@ impl State<'_> {
         self.records.packs.follow((room, queue, first), Some(Arc::new(pack)));
     }
 
-    /// The last of its items has gone, and their bodies with them.
+    /// Deletes a pack and its bodies after the pack's last item was removed.
     pub fn remove_pack(&mut self, room: RoomUid, queue: QueueNumber, first: u64) {
         self.overlay.delete(self.keys.pack(room, queue, first));
         self.overlay.delete(self.keys.bodies(room, queue, first));
         self.records.packs.follow((room, queue, first), None);
     }
 
-    /// What is remembered of a block of items.
+    /// Returns the acknowledgement record of a block of items.
     pub fn acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64) -> Result<Option<AckedBlock>, TableError> {
         Ok(self.find_acked(room, queue, block)?.cloned())
     }
 
-    /// The attempt at which an item was acknowledged, as long as it is remembered.
+    /// Returns the attempt on which an item was acknowledged, if that record has not expired.
     pub fn acked_attempt(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<u32>, TableError> {
         Ok(self.find_acked(room, queue, block_of(item))?.and_then(|block| block.attempt_of(item)))
     }
@@ -194,7 +194,7 @@ impl State<'_> {
         self.records.document_numbers.set((room, path), number);
     }
 
-    /// The header of a document whose number is known.
+    /// Returns the header of a document that must exist.
     pub fn document(&mut self, room: RoomUid, document: DocumentNumber) -> Result<DocumentHeader, TableError> {
         let State { keys, overlay, records, .. } = self;
         let header =
@@ -206,7 +206,7 @@ impl State<'_> {
         self.records.documents.set((room, document), header);
     }
 
-    /// The clock up to which a document holds a client's updates; 0 for a client that it does not know.
+    /// Returns a document's clock for one Yjs client, or 0 for an unknown client.
     pub fn document_clock(
         &mut self,
         room: RoomUid,
@@ -223,7 +223,8 @@ impl State<'_> {
         self.records.clocks.set((room, document, client), Some(DocumentClock(clock)));
     }
 
-    /// The clients from `first` on that a document has something of, ascending: at most `most`, and no more are read.
+    /// Returns up to `most` Yjs client ids of a document in ascending order, starting at `first`. Reads no more ids
+    /// than that.
     pub fn document_clients(
         &self,
         room: RoomUid,
@@ -235,14 +236,14 @@ impl State<'_> {
         let end = self.keys.document_clocks(room, document).end;
         let stored = self.overlay.scan(&from, &end).take(most);
         let mut clients = stored.map(|pair| Keys::parse_clock(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
-        // What this entry and those before it changed may not be written yet.
+        // Include cached clocks, because recent changes may not be in the overlay yet.
         let of = |client| (room, document, YjsClient(client));
         let decoded = self.records.clocks.keys_in(of(first.0)..=of(u64::MAX)).take(most);
         clients.extend(decoded.map(|(_, _, client)| *client));
         Ok(clients.into_iter().take(most).collect())
     }
 
-    /// What the room remembers of its documents' names.
+    /// Returns the summary of the room's stored document path changes.
     pub fn document_changes(&mut self, room: RoomUid) -> Result<DocumentChanges, TableError> {
         let State { keys, overlay, records, .. } = self;
         let changes = records.document_changes.get(&room, || load(overlay, &keys.document_changes(room)))?;
@@ -253,7 +254,8 @@ impl State<'_> {
         self.records.document_changes.set(room, Some(changes));
     }
 
-    /// The header of the room's log; one without a record is empty and keeps what logs keep by default.
+    /// Returns the header of the room's message log. A room without that record has an empty log with default
+    /// retention.
     pub fn message_log(&mut self, room: RoomUid) -> Result<MessageLog, TableError> {
         let State { keys, overlay, records, .. } = self;
         let log = records.message_logs.get(&room, || load(overlay, &keys.message_log(room)))?;

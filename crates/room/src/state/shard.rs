@@ -1,4 +1,4 @@
-//! The record of the shard as a whole.
+//! Defines the shard header record.
 
 use conclave_types::Timestamp;
 
@@ -8,16 +8,16 @@ use crate::keys::Keys;
 use crate::queue::Backlog;
 use crate::{TableError, TableReads};
 
-/// What the shard as a whole remembers.
+/// State that belongs to the whole shard instead of one room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ShardHeader {
-    /// The applied clock: the highest stamp of any entry.
+    /// The applied clock: the highest time stamp of any applied entry.
     pub clock: Timestamp,
     /// The number the next room gets.
     pub next_room: u64,
-    /// No due entry has an earlier deadline. Saves the scan of the index from passing over all that was deleted.
+    /// Lower bound of the deadlines in the due index. Scans begin here to skip the tombstones of deleted entries.
     pub due_from: Timestamp,
-    /// Of all queues.
+    /// Item counts summed over all queues of the shard.
     pub backlog: Backlog,
 }
 
@@ -30,17 +30,17 @@ impl ShardHeader {
     }
 }
 
-/// The version of this record is the schema of the whole shard.
+/// The version of this record is also the storage schema version of the whole shard.
 impl Record for ShardHeader {
     const NAME: &'static str = "shard header";
-    /// 2: documents and messages.
+    /// Version 2 added documents and messages.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
         writer.time(self.clock);
         writer.varint(self.next_room);
         writer.time(self.due_from);
-        // Not said where there is none: it was not always.
+        // The backlog is omitted if it is empty. Older records lack it too.
         if self.backlog != Backlog::NONE {
             self.backlog.write(writer);
         }

@@ -1,7 +1,7 @@
-//! Decoded records that outlive their batch.
+//! Keeps decoded records cached from one batch to the next.
 //!
-//! The next entries mostly touch what the last ones did: the same room, its session, its queue. Between two batches the
-//! records are as they are stored, so whoever goes on with them finds what a read would find.
+//! Consecutive entries mostly touch the same room, session and queue. Between two batches the cached records equal the
+//! stored ones, so using the cache gives the same result as reading storage.
 
 use std::sync::Arc;
 
@@ -17,17 +17,18 @@ use crate::queue::{AckedBlock, InFlight, Pack, QueueHeader};
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
 
-/// With more records than this after a batch all are forgotten: they are of as many rooms, and none is asked for soon.
+/// Cache size above which all records are dropped after a batch. So many records belong to many different rooms and are
+/// unlikely to be reused soon.
 const MAX_RECORDS: usize = 512;
-/// So many of deliveries beside them: a queue's limit is 1,000 by default.
+/// Additional limit for cached in-flight records. A queue allows 1,000 in-flight items by default.
 const MAX_IN_FLIGHT: usize = 2_048;
-/// And of packs: what 1,000 single items in flight lie in, or 32,000 that were sent together.
+/// Additional limit for cached packs: enough for 1,000 in-flight items sent one by one, or 32,000 sent in batches.
 const MAX_PACKS: usize = 1_024;
 
-/// What a shard's last batch left decoded. A new one is empty.
+/// Decoded records cached by a shard's last batch. The default value is empty.
 ///
-/// It belongs to the state as it was after that batch. Where anything else changed that state, or where the batch was not
-/// written, a new one takes its place.
+/// The cache is valid only for the state right after that batch. Replace it with an empty cache if anything else
+/// changed the state, or if the batch was not written.
 #[derive(Default)]
 pub struct Warm {
     pub(super) shard: Option<ShardHeader>,
@@ -35,7 +36,7 @@ pub struct Warm {
 }
 
 impl Warm {
-    /// Of a batch that has ended: nothing is unwritten.
+    /// Builds the cache from a finished batch, which has no dirty records.
     pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
         records.in_flight.forget_missing();
         records.packs.forget_missing();
@@ -52,7 +53,7 @@ impl Warm {
     }
 }
 
-/// The records that are kept decoded, by what each is of.
+/// The caches of decoded records, one per record type.
 #[derive(Default)]
 pub(super) struct Records {
     pub rooms: Cache<RoomUid, RoomHeader>,
@@ -65,9 +66,9 @@ pub(super) struct Records {
     pub message_logs: Cache<RoomUid, MessageLog>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
-    /// Also in the overlay at once, because leases are looked through there.
+    /// Written through to the overlay immediately, because lease scans read the overlay.
     pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlight>>,
-    /// By their first items; in the overlay at once, too.
+    /// Keyed by first item number, and also written through to the overlay immediately.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
 }
 
@@ -101,7 +102,7 @@ impl Records {
         self.all().into_iter().for_each(Undo::rollback);
     }
 
-    /// Forgets all. Only what is written already may be.
+    /// Clears all caches. No record may be dirty.
     pub fn clear(&mut self) {
         self.all().into_iter().for_each(Undo::clear);
     }

@@ -1,4 +1,4 @@
-//! Checks that hold for the tables of a shard after every entry, whatever was applied.
+//! Checks the invariants that a shard's tables must satisfy after every log entry.
 
 mod queues;
 
@@ -47,9 +47,9 @@ struct Seen {
     logs: BTreeMap<RoomUid, MessageLog>,
     messages: BTreeMap<RoomUid, Vec<(Revision, MessageRecord)>>,
     requests: usize,
-    /// Keys of documents that left their paths.
+    /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
-    /// By the names of their rooms, as in the keys.
+    /// Keyed by encoded project and room name.
     departures: BTreeMap<Vec<u8>, Departures>,
     departed: BTreeMap<Vec<u8>, BTreeMap<u64, Departure>>,
 }
@@ -82,7 +82,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     let mut owned: BTreeSet<(Timestamp, Vec<u8>)> = BTreeSet::new();
     let mut own = |deadline, due: Due| assert!(owned.insert((deadline, keys.due(deadline, &due))));
     for ((room, queue), tables) in &seen.queues {
-        // In a room being deleted, the header may be gone already, and its due entries with it.
+        // In a room being deleted, the queue header and its due entries may already be removed.
         for (timer, at) in tables.header.iter().flat_map(|header| QueueTimer::ALL.into_iter().zip(header.timers)) {
             at.into_iter().for_each(|at| own(at, Due::Queue(timer, *room, *queue)));
         }
@@ -102,7 +102,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     for entry in &owned {
         let (_, due) = keys.parse_due(&entry.1).unwrap();
         if let Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _) = due {
-            // In a room being deleted, due entries may be gone before their records, not the other way round.
+            // In a room being deleted, a due entry may be removed before its record, but never after.
             assert!(seen.due.contains(entry) || !seen.active.contains_key(&room), "nobody looks after {due:?}");
         } else {
             assert!(seen.due.contains(entry), "nobody looks after {due:?}");
@@ -122,7 +122,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     audit_former_documents(&seen, &keys, header.clock);
 }
 
-/// Each document that left a path is found by its path and by its number.
+/// Checks that each former document has both a record by path and a record by number.
 fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
     assert!(seen.departures.keys().eq(seen.departed.keys()), "departures without a summary, or a summary of none");
     let mut former = BTreeSet::new();
@@ -138,7 +138,7 @@ fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
     assert_eq!(former, seen.former);
 }
 
-/// Each queue has one name unless it is deleted, and its number is one of those that the room gave.
+/// Checks that each queue that is not deleted has exactly one name, and a number that the room allocated.
 fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     let of_room = |((of, number), tables): (&QueueId, &QueueTables)| {
         let queue = tables.header.as_ref().filter(|queue| *of == room && queue.standing != Standing::Deleted)?;
@@ -273,9 +273,10 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
     }
 }
 
-/// Takes in a pair of class 8. Its key has the names of a room behind the class, then a number unless it is their summary.
+/// Collects a record of key class 8. The key holds a project and room name, followed by a number unless the record is
+/// the summary.
 fn look_at_departure(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
-    // The summary comes first, and no names are a prefix of others.
+    // The summary sorts first, and no encoded room name is a prefix of another.
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
         Some((names, _)) => {
             let departed = seen.departed.entry(names.clone()).or_default();

@@ -1,4 +1,4 @@
-//! What watchers are told of.
+//! Tests the change events that watchers receive.
 
 use conclave_types::{DocumentNumber, Revision, Timestamp};
 

@@ -1,5 +1,5 @@
-//! Documents against a plain model that holds every single clock: only what follows is appended, nothing is lost or
-//! appended twice, names lead where they should, whatever the replica compacts meanwhile.
+//! Compares documents with a simple model that stores every Yjs clock. Checks that only updates without gaps are
+//! appended, no update is lost or duplicated, and paths resolve correctly, regardless of document compaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,7 +13,8 @@ use crate::local::{swap_base, sweep};
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
-/// Clients that write. One has the number of a template, so the room forgets it with its document.
+/// Yjs client ids that write. One id is too small to identify a document, so it is not recorded when the document is
+/// deleted.
 const CLIENTS: Range<u64> = 999..1_002;
 
 #[derive(Debug, Clone)]
@@ -24,7 +25,7 @@ enum Step {
         clocks: UpdateClocks,
         bytes: usize,
     },
-    /// A push that follows for sure: clocks of one client from where the document's end.
+    /// A push that is always valid, because it continues one client's clocks from the document's current clock.
     Append {
         document: u8,
         client: u64,
@@ -33,7 +34,7 @@ enum Step {
     Create(u8),
     Rename(u8, u8),
     Delete(u8),
-    /// A base up to a share of the document's revision.
+    /// Compacts the document up to a fraction of its revisions.
     Swap {
         document: u8,
         share: u64,
@@ -69,7 +70,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Debug, Default, Clone)]
 struct Document {
     number: u32,
-    /// Every (client, clock) that it holds.
+    /// Every (client, clock) pair in the document.
     held: BTreeSet<(u64, u64)>,
     updates: Vec<(u64, UpdateClocks, usize)>,
     revision: u64,
@@ -84,7 +85,7 @@ impl Document {
         (0..).find(|clock| !self.held.contains(&(client, *clock))).unwrap()
     }
 
-    /// None when the update does not follow; whether it is new otherwise.
+    /// Returns `None` if the update leaves a gap, and otherwise whether the update is new.
     fn fits(&self, clocks: &UpdateClocks) -> Option<bool> {
         let mut is_new = clocks.deletes;
         for added in &clocks.added {
@@ -225,7 +226,7 @@ fn sweep_all(shard: &mut Shard, limit: usize) {
     }
 }
 
-/// What is read is what the model holds.
+/// Asserts that reads from the shard match the model.
 fn check(shard: &Shard, model: &Model) {
     let list = read::list_documents(&shard.tables, GROUP, ROOM, None, 99).unwrap();
     assert_eq!(
@@ -239,7 +240,7 @@ fn check(shard: &Shard, model: &Model) {
         let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
         assert_eq!(clocks, document.clocks());
 
-        // All that is not in the base alone is kept, and the local header counts the rest.
+        // All updates after `kept_from` are stored, and the local header counts the updates in the base.
         let header = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
         let kept_from = header.map_or(0, |header| header.kept_from.0);
         let updates = read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(0), 999, usize::MAX);
@@ -299,7 +300,7 @@ proptest! {
             audit(&shard.tables);
         }
         check(&shard, &model);
-        // What deleted documents left goes, and nothing else does.
+        // The sweep removes the data of deleted documents and nothing else.
         shard.advance();
         sweep_all(&mut shard, 7);
         check(&shard, &model);

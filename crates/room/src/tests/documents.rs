@@ -114,7 +114,7 @@ fn updates_that_only_delete_are_kept_each_time() {
         assert_eq!(shard.run(deletes), Outcome::Pushed { revision: Revision(revision) });
     }
     assert_eq!(updates(&shard, number("d", &shard)), [(2, 3), (3, 1), (4, 1)]);
-    // One that also adds what is known already does not move a clock back.
+    // A deleting update that also repeats known clocks does not move a clock backwards.
     shard.run(push("d", &[(7, 3, 9)]));
     shard.run(push_with("d", clocks(&[(7, 0, 3)], &[], true), "x"));
     let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, number("d", &shard)).unwrap();
@@ -217,7 +217,7 @@ fn a_room_may_be_deleted_before_the_clocks_of_its_deleted_documents() {
     shard.run(delete_document("d"));
     assert_eq!(shard.run(advance(1)), Outcome::Advanced { more: true });
     shard.run(delete_room());
-    // One record at a time, so that each state in between is looked at.
+    // Advance one record at a time, to audit every intermediate state.
     while shard.run(advance(1)) == (Outcome::Advanced { more: true }) {
         audit(&shard.tables);
     }
@@ -250,7 +250,7 @@ fn a_room_holds_a_bounded_number_of_documents() {
     assert_eq!(list(Some("d09999"), 5), ["more"]);
     assert_eq!(list(Some("more"), 5), [""; 0]);
 
-    // The changes of names are bounded too: the oldest made way for the last two.
+    // The number of stored path changes is limited too: the last two changes evicted the oldest.
     let trimmed_to = read::document_changes_trimmed_to(&shard.tables, GROUP, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
     let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();

@@ -1,4 +1,4 @@
-//! Copies of documents that were deleted or renamed, and how long a room knows them.
+//! Tests that a room detects client copies of deleted or renamed documents, and for how long.
 
 use conclave_types::limits::FORMER_DOCUMENT_MS;
 use conclave_types::{FeatureLevel, Revision, RoomUid, YjsClient};
@@ -21,7 +21,7 @@ fn a_copy_of_a_deleted_document_is_known_for_as_long_as_a_laptop_sleeps() {
     let mut shard = Shard::with_room();
     shard.entry(vec![push("d", &[(7_000, 0, 3)]).into(), push("d", &[(300_000, 0, 1)]).into()]);
     assert!(!is_copy(&shard, "d", &[7_000]), "it is there");
-    // Also what the same entry wrote.
+    // Clients that write in the same entry as the deletion are recorded too.
     shard.entry(vec![push("d", &[(9_000, 0, 1)]).into(), delete_document("d").into()]);
     for clients in [&[7_000][..], &[300_000], &[9_000], &[1_000, 2_000, 9_000]] {
         assert!(is_copy(&shard, "d", clients), "{clients:?}");
@@ -142,7 +142,7 @@ fn level_1_purge_removes_as_many_documents_per_step_as_version_0_1_0() {
     assert_eq!(shard.run(advance(512)), Outcome::Advanced { more: false }, "all keys fit one step");
 }
 
-/// Documents that are remembered after they left their paths.
+/// Returns the number of stored records of deleted or renamed documents.
 fn former_documents(shard: &Shard) -> usize {
     shard.tables.dump().keys().filter(|key| key[2] == 7).count()
 }
@@ -178,7 +178,8 @@ fn a_bounded_number_of_documents_is_remembered_of_one_path() {
     assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
 }
 
-/// A shard in whose room so many documents were made and deleted. Path and client of each have its number, from 1,000 on.
+/// Returns a shard in which `count` documents were created and deleted. Each document's number, counted from 1,000, is
+/// used in its path and as its Yjs client id.
 fn with_deleted_documents(count: u64) -> Shard {
     let mut shard = Shard::with_room();
     for first in (1_000..1_000 + count).step_by(250) {

@@ -1,4 +1,4 @@
-//! One shard over memory tables, short ways to write its commands, and what outcomes and effects say.
+//! Test harness: one shard over in-memory tables, with helpers to build commands and to inspect outcomes and effects.
 
 mod commands;
 
@@ -20,7 +20,7 @@ pub(super) use commands::*;
 
 pub(super) const GROUP: GroupId = GroupId(1);
 pub(super) const SLOT: Slot = Slot(7);
-/// The first room that a shard makes.
+/// Id of the first room that a shard creates.
 pub(super) const ROOM: RoomUid = RoomUid { slot: SLOT, number: RoomNumber(1) };
 pub(super) const SESSION: SessionId = SessionId([5; 16]);
 pub(super) const START: u64 = 1_000_000;
@@ -28,7 +28,7 @@ pub(super) const MINUTE: u64 = 60_000;
 
 pub(super) struct Shard {
     pub tables: MemoryTables,
-    /// What the last entry left decoded: as in a replica, each goes on with it.
+    /// Record cache from the last entry, which the next entry reuses as in a real replica.
     pub warm: Warm,
     pub now: u64,
     pub level: FeatureLevel,
@@ -39,7 +39,7 @@ impl Shard {
         Shard { tables: MemoryTables::default(), warm: Warm::default(), now: START, level: FeatureLevel::LATEST }
     }
 
-    /// A shard with [`ROOM`].
+    /// Creates a shard that contains the room [`ROOM`].
     pub fn with_room() -> Self {
         let mut shard = Shard::new();
         assert_eq!(shard.run(create_room("room")), Outcome::RoomCreated { room: ROOM, revision: Revision(1) });
@@ -61,14 +61,14 @@ impl Shard {
         outcomes.remove(0)
     }
 
-    /// Returns how many pairs a function reads.
+    /// Returns the number of key-value pairs that a function reads.
     pub fn reads_of(&self, function: impl FnOnce(&dyn TableReads)) -> usize {
         let tables = CountingTables { tables: &self.tables, read: Cell::new(0) };
         function(&tables);
         tables.read.get()
     }
 
-    /// Returns how many pairs a command reads. Its writes are discarded.
+    /// Returns the number of key-value pairs that a command reads. The command's writes are discarded.
     pub fn reads_of_command(&self, command: impl Into<Command>) -> usize {
         self.reads_of(|tables| {
             let mut batch = Batch::new(GROUP, tables, Warm::default()).unwrap();
@@ -80,7 +80,7 @@ impl Shard {
         leased(self.run(lease(max_items)))
     }
 
-    /// Leases items one by one, each to a consumer of its own: their leases end independently.
+    /// Leases `count` items, each to a different consumer, so that the leases expire independently.
     pub fn lease_apart(&mut self, count: usize) {
         for consumer in 0..count {
             let deliveries = leased(self.run(lease_for(&format!("worker {consumer}"), 1, 0)));
@@ -88,12 +88,12 @@ impl Shard {
         }
     }
 
-    /// Lets time pass without an entry.
+    /// Moves the test clock forward without applying an entry.
     pub fn wait(&mut self, ms: u64) {
         self.now += ms;
     }
 
-    /// Advances as a leader would, until nothing is due.
+    /// Applies `Advance` commands, as a leader would, until no timer is due. Returns the number of commands.
     pub fn advance(&mut self) -> usize {
         for steps in 1..10_000 {
             if self.run(advance(512)) == (Outcome::Advanced { more: false }) {
@@ -103,7 +103,7 @@ impl Shard {
         panic!("advance makes no progress");
     }
 
-    /// Nothing but what is remembered of former documents waited for so long a time.
+    /// Advances time until the records of deleted and renamed documents have expired.
     pub fn forget_former_documents(&mut self) {
         self.wait(FORMER_DOCUMENT_MS);
         self.advance();
@@ -113,7 +113,7 @@ impl Shard {
         next_due(GROUP, &self.tables).unwrap().map(|deadline| deadline.0)
     }
 
-    /// (ready, leased) of the queue that [`send`] and [`lease`] use.
+    /// Returns the (ready, leased) counts of the queue that [`send`] and [`lease`] use.
     pub fn sizes(&self) -> (u64, u64) {
         let view = read::queue(&self.tables, GROUP, ROOM, &queue()).unwrap();
         view.map_or((0, 0), |view| (view.ready, view.leased))
@@ -123,7 +123,7 @@ impl Shard {
         read::queue(&self.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap().unwrap()
     }
 
-    /// (ready, leased, delayed, grouped) of a queue.
+    /// Returns the (ready, leased, delayed, grouped) counts of a queue.
     pub fn places(&self, name: &str) -> (u64, u64, u64, u64) {
         let view = self.view(name);
         (view.ready, view.leased, view.delayed, view.grouped)
@@ -133,7 +133,7 @@ impl Shard {
         read::document(&self.tables, GROUP, ROOM, &path(document)).unwrap()
     }
 
-    /// Writes what a function of [`crate::local`] returned.
+    /// Stores the writes that a function of [`crate::local`] returned.
     pub fn write_local(&mut self, writes: Writes) {
         let local = Keys::new(GROUP).local_all();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
@@ -145,7 +145,7 @@ impl Shard {
     }
 }
 
-/// Tables that count the pairs that are read.
+/// Table wrapper that counts the key-value pairs read.
 struct CountingTables<'a> {
     tables: &'a MemoryTables,
     read: Cell<usize>,
@@ -191,7 +191,7 @@ pub(super) fn sent(first_item: u64, revision: u64) -> Outcome {
     Outcome::Sent { first_item, revision: Revision(revision), duplicates: Vec::new() }
 }
 
-/// What watchers are told of.
+/// Returns the change events for watchers among the effects.
 pub(super) fn changes(effects: Vec<Effect>) -> Vec<Change> {
     let change = |effect| match effect {
         Effect::Changed(change) => Some(change),
@@ -200,12 +200,12 @@ pub(super) fn changes(effects: Vec<Effect>) -> Vec<Change> {
     effects.into_iter().filter_map(change).collect()
 }
 
-/// What the leader does beside telling watchers.
+/// Returns all effects other than change events for watchers.
 pub(super) fn hints(effects: Vec<Effect>) -> Vec<Effect> {
     effects.into_iter().filter(|effect| !matches!(effect, Effect::Changed(_))).collect()
 }
 
-/// Queues that have more to receive than before.
+/// Returns the names of the queues with a `QueueReady` effect.
 pub(super) fn wakes(effects: Vec<Effect>) -> Vec<String> {
     let queue = |effect| match effect {
         Effect::QueueReady { queue, .. } => Some(queue.to_string()),
@@ -214,7 +214,7 @@ pub(super) fn wakes(effects: Vec<Effect>) -> Vec<String> {
     effects.into_iter().filter_map(queue).collect()
 }
 
-/// Queues whose consumers may all hold more than before.
+/// Returns the names of the queues whose lease limit per consumer was raised.
 pub(super) fn all_freed(effects: &[Effect]) -> BTreeSet<String> {
     let queue = |effect: &Effect| match effect {
         Effect::ConsumersFreed { queue, .. } => Some(queue.to_string()),
@@ -223,7 +223,7 @@ pub(super) fn all_freed(effects: &[Effect]) -> BTreeSet<String> {
     effects.iter().filter_map(queue).collect()
 }
 
-/// Consumers that hold less of a queue than before, each with its queue.
+/// Returns the (queue, consumer) pairs of the consumers that now hold fewer leases.
 pub(super) fn freed(effects: Vec<Effect>) -> BTreeSet<(String, String)> {
     let consumer = |effect| match effect {
         Effect::ConsumerFreed { queue, consumer, .. } => Some((queue.to_string(), consumer)),
@@ -232,7 +232,7 @@ pub(super) fn freed(effects: Vec<Effect>) -> BTreeSet<(String, String)> {
     effects.into_iter().filter_map(consumer).collect()
 }
 
-/// By the present rules.
+/// Returns a stamp at the latest feature level.
 pub(super) fn stamp(time: u64) -> Stamp {
     Stamp { time: Timestamp(time), level: FeatureLevel::LATEST }
 }

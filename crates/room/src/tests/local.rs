@@ -1,4 +1,4 @@
-//! What a replica does with documents in its own form.
+//! Tests document compaction and the sweep of replica-local document data.
 
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, Revision, Timestamp};
@@ -10,7 +10,7 @@ use crate::{Batch, TableReads, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
 
-/// A shard with a document of `updates` updates of one byte, at the revisions from 2.
+/// Returns a shard with one document that has `updates` one-byte updates, starting at revision 2.
 fn shard_with(updates: u64) -> Shard {
     let mut shard = Shard::with_room();
     (0..updates).for_each(|clock| {
@@ -32,7 +32,7 @@ fn kept(shard: &Shard) -> Vec<u64> {
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
-/// Swaps with the present header as the guard; says whether it did.
+/// Installs a new base, expecting the current local header. Returns true if the base was installed.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
     swap_from(shard, expected.as_ref(), base, upto)

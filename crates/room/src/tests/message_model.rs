@@ -1,5 +1,5 @@
-//! A room's log against a plain list: what is kept is always the newest, nothing goes that may stay, and what exceeds the
-//! retention goes.
+//! Compares a room's message log with a simple list. Checks that the log keeps the newest messages and trims exactly
+//! those over the retention limits.
 
 use conclave_types::Revision;
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ use crate::{MessageRetention, Outcome, read};
 #[derive(Debug, Clone)]
 enum Step {
     Post(usize),
-    /// Something else that takes a revision.
+    /// An unrelated operation that uses up a revision.
     Other,
     Retain(MessageRetention),
     Wait(u64),
@@ -41,7 +41,7 @@ struct Posted {
 
 #[derive(Default)]
 struct Model {
-    /// All that were ever posted, and how many of them are gone.
+    /// All messages ever posted. `gone` is the number that were trimmed.
     posted: Vec<Posted>,
     gone: usize,
     retention: MessageRetention,
@@ -52,7 +52,7 @@ impl Model {
         &self.posted[self.gone..]
     }
 
-    /// Whether the oldest has to go while these are kept.
+    /// True if these messages exceed the retention limits, so the oldest must be trimmed.
     fn exceeds(&self, kept: &[Posted], now: u64) -> bool {
         let Some(oldest) = kept.first() else { return false };
         kept.len() as u64 > self.retention.max_messages
@@ -60,7 +60,7 @@ impl Model {
             || self.retention.max_age_ms.is_some_and(|age| oldest.time + age <= now)
     }
 
-    /// Takes over what is gone, checking that all of it had to go.
+    /// Copies the shard's trim position into the model, and checks that each trimmed message exceeded a limit.
     fn follow(&mut self, shard: &Shard) {
         let gone = self.posted.len() - stored(shard, 0).len();
         assert!(gone >= self.gone, "a message came back");
@@ -118,7 +118,7 @@ proptest! {
             prop_assert_eq!((log.trimmed_to.0, log.last.0, log.retention), (trimmed_to, last, model.retention));
             prop_assert_eq!(log.count, model.kept().len() as u64);
         }
-        // A second later, nothing exceeds what is kept.
+        // One second later, the log is within its retention limits.
         shard.wait(1_000);
         shard.advance();
         model.follow(&shard);

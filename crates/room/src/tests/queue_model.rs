@@ -1,5 +1,5 @@
-//! Queues against a plain model: nothing is lost, nothing that is done is delivered again, attempts only grow, an item
-//! has one lease, and nobody waits for something that is there.
+//! Compares queues with a simple model. Checks that no item is lost, no finished item is redelivered, attempt numbers
+//! only grow, an item has at most one lease, and waiting consumers are woken when an item is available.
 
 mod plain;
 
@@ -24,7 +24,7 @@ use crate::{
 
 use plain::{How, Plain, Receive, STREAM};
 
-/// The first takes dead letters of the others when they say so.
+/// Queue names. The other queues can be configured to use the first as their dead-letter queue.
 const QUEUES: [&str; 4] = ["graves", "jobs", "other", "jobs.dead"];
 const CONSUMERS: [&str; 2] = ["a", "b"];
 const EVENTS: [StreamEvent; 4] =
@@ -34,7 +34,7 @@ const EVENTS: [StreamEvent; 4] =
 enum Step {
     Send(Vec<ItemOptions>),
     Lease(Receive),
-    /// Of deliveries that are out, or were ever issued, and perhaps one that was not.
+    /// Settles deliveries that are in flight or were issued earlier, and optionally one that was never issued.
     Settle {
         how: How,
         picks: Vec<(bool, Index)>,
@@ -54,17 +54,17 @@ enum Step {
         patch: SettingsPatch,
     },
     Wait(u64),
-    /// Until something ends, or so many milliseconds longer.
+    /// Waits until one of the pending deadlines, plus the given number of milliseconds.
     WaitForEnd(Index, u64),
     Advance(u32),
 }
 
-/// What a history is about.
+/// Kind of scenario that a random test run generates.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum About {
-    /// One queue: order, leases, delays, lives, messages, bounds.
+    /// One queue, covering order, leases, delays, expiry, deduplication and limits.
     One,
-    /// Several, with groups, deaths and moves among them.
+    /// Several queues, covering groups, dead letters and moves between queues.
     Many,
 }
 
@@ -84,7 +84,7 @@ fn options(about: About) -> impl Strategy<Value = ItemOptions> {
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
         ItemOptions {
             priority,
-            // Of a group, the others would wait for it.
+            // Items of a group get no delay, because the rest of the group would have to wait.
             not_before: if group.is_some() { NotBefore::Now } else { not_before },
             ttl_ms,
             group,
@@ -126,7 +126,7 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
             overflow: Some(if drops { Overflow::DropOldest } else { Overflow::Reject }),
             ..none()
         }),
-        // Who was full is told that it may hold more: that takes two of these.
+        // Weighted higher, because waking a consumer at its limit takes two of these patches.
         5 => (1..8u32, 0..4u32).prop_map(move |(all, one)| SettingsPatch {
             max_in_flight: Some(all),
             max_in_flight_per_consumer: Some(one),
@@ -145,7 +145,7 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
 }
 
 fn step(about: About) -> impl Strategy<Value = Step> {
-    // What a step is likely to be, in a history of one queue and of many.
+    // Picks the weight of a step for the one-queue or the many-queue scenario.
     let weight = |one, many| if about == About::One { one } else { many };
     let how = prop_oneof![
         weight(4, 3) => Just(How::Ack),
@@ -182,13 +182,13 @@ fn steps(about: About) -> impl Strategy<Value = Vec<(&'static str, Step)>> {
     prop::collection::vec((queue, step(about)), 1..60)
 }
 
-/// A shard and its model, in step.
+/// A shard and its model, to which the same steps are applied.
 struct Both {
     shard: Shard,
     plain: Plain,
     /// All deliveries that were ever issued, by queue.
     issued: BTreeMap<String, Vec<(u64, u32)>>,
-    /// Bodies so far, each used once, and those that became items.
+    /// Number of unique bodies generated. `items` is the number of them that became items.
     bodies: usize,
     items: usize,
 }
@@ -203,7 +203,7 @@ impl Both {
         Both { shard, plain, issued: BTreeMap::new(), bodies: 0, items: 0 }
     }
 
-    /// Every item of every queue, where it stands.
+    /// Reads every item of every queue from the shard, with its state.
     fn look(&self) -> Seen {
         let tables = &self.shard.tables;
         let mut seen = Seen::new();
@@ -229,7 +229,7 @@ impl Both {
         read::items(tables, GROUP, ROOM, &name, place, after, (limit, usize::MAX)).unwrap().unwrap()
     }
 
-    /// Ready items, read in small pages.
+    /// Returns the numbers of the ready items, read in small pages.
     fn ready(&self, name: &str) -> Vec<u64> {
         let (mut ready, mut after) = (Vec::new(), None);
         loop {
@@ -242,7 +242,7 @@ impl Both {
         }
     }
 
-    /// Both are in the same state.
+    /// Asserts that the shard and the model are in the same state.
     fn compare(&self) {
         let seen = self.look();
         assert!(seen.keys().eq(self.plain.queues.keys()), "{:?}", seen.keys());
@@ -257,7 +257,7 @@ impl Both {
         audit(&self.shard.tables);
     }
 
-    /// Who may be given something.
+    /// Returns the (queue, consumer) pairs that could receive an item now.
     fn receivers(&self) -> BTreeSet<(String, String)> {
         let all = self.plain.queues.iter().flat_map(|(name, queue)| CONSUMERS.map(|consumer| (name, queue, consumer)));
         all.filter(|(_, queue, consumer)| queue.may_receive(consumer))
@@ -265,8 +265,8 @@ impl Both {
             .collect()
     }
 
-    /// Runs a step on both. Whoever can be given something that could not before is told: in the queue's line, or
-    /// outside of it where a consumer waits that holds as much as it may.
+    /// Runs a step on the shard and the model. Checks that every consumer that can newly receive is woken: by a queue
+    /// wake-up, or by a consumer wake-up if the consumer was at its limit.
     fn run(&mut self, name: &str, step: Step) {
         let (before, queues) = (self.receivers(), self.plain.queues.clone());
         let effects = self.run_one(name, step);
@@ -389,7 +389,7 @@ impl Both {
         self.expect(on(name, operation), expected)
     }
 
-    /// Says whether all is done that was due.
+    /// Applies one `Advance`. Returns its effects, and true if no due work remains.
     fn advance(&mut self, limit: u32) -> (Vec<Effect>, bool) {
         let applied = self.shard.entry(vec![advance(limit).into()]);
         let is_done = applied.outcomes == [Outcome::Advanced { more: false }];
@@ -416,9 +416,9 @@ impl Both {
         self.compare();
     }
 
-    /// Receives and acks all that is there; then nothing is left, and every item has met one end.
+    /// Receives and acks all remaining items, then checks that the queues are empty and every item ended exactly once.
     fn drain(mut self) {
-        // First leases end; then what waits after that is ready.
+        // The first round expires leases. The second round ends the resulting delays.
         for _ in 0..2 {
             self.run("jobs", Step::Wait(20 * MINUTE));
             self.advance_fully();
@@ -445,7 +445,7 @@ impl Both {
             }
         }
         assert_eq!(self.plain.fates.len(), self.items, "an item met no end");
-        // And nothing is kept for ever.
+        // All remaining records must expire eventually.
         self.run("jobs", Step::Wait(20 * MINUTE));
         self.advance_fully();
         assert_eq!(self.shard.next_due(), None);

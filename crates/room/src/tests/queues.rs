@@ -1,4 +1,4 @@
-//! Queues, by what is done with them.
+//! Queue tests, grouped by operation.
 
 mod carrying;
 mod consumer_crashes;

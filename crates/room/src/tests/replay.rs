@@ -1,7 +1,11 @@
-//! The same commands in the same order leave the same state, however they were divided into entries and batches.
-//! What differs by design is left out: the keys of kept outcomes, one an entry, and the list of them; which items lie in
-//! one pack, since a pack is of one entry; and what a replica holds of documents in its own form, whatever it does with it
-//! in between.
+//! Checks that the same commands in the same order produce the same state, however they are split into entries and
+//! batches.
+//!
+//! The comparison ignores what differs by design:
+//!
+//! - the keys of stored outcomes (one per entry) and the session's list of those keys;
+//! - the grouping of items into packs, because a pack holds items of one entry;
+//! - replica-local document data, which a replica may compact or sweep between batches.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +48,8 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
-        // A limit that is never met: what a purge counts against it are also kept outcomes, whose keys differ by design.
+        // This limit is never reached. A purge counts stored-outcome keys against the limit, and their number differs
+        // by design.
         2 => Just(advance(10_000)),
         12 => in_a_room(queue_operation()),
         8 => in_a_room(document_operation()),
@@ -109,7 +114,7 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
     (operation, name).prop_map(|(operation, name)| on(name, operation))
 }
 
-/// Frames of two sessions that mostly send, one after the other as a client does, with what may come between.
+/// Generates consecutive frames of two sessions, mostly sends, mixed with other operations.
 fn sends() -> impl Strategy<Value = Vec<Step>> {
     let bodies = || (1..4usize).prop_map(|count| send(&vec!["body"; count]));
     let patch = (0..9u64, 0..20u64, any::<bool>(), 0..3u8, 0..4u8).prop_map(
@@ -139,7 +144,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
         let mut last = [0u64; 2];
         let steps = frames.into_iter().map(move |((session, other, step, lag, is_whole, operation), entry, batch)| {
             let session = usize::from(session == 0);
-            // Mostly the next one; sometimes one again, or a gap.
+            // Usually the next sequence number, sometimes a repeat or a gap.
             let sequence = if step < 10 { last[session] + 1 } else { (last[session] + 2 * (step - 10)).max(1) };
             last[session] = last[session].max(sequence);
             let attachment = [1, 1, 2][usize::from(other.saturating_sub(9))];
@@ -176,7 +181,7 @@ fn in_a_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<Value
     (operation, room()).prop_map(|(operation, room)| in_room(operation, room))
 }
 
-/// What one replica does by itself between two batches.
+/// Local maintenance that a replica performs between two batches.
 #[derive(Debug, Clone)]
 enum Local {
     Nothing,
@@ -186,7 +191,7 @@ enum Local {
         back: u64,
     },
     Sweep(usize),
-    /// All of it gone: applying never reads it.
+    /// Deletes all replica-local data, to check that apply never reads it.
     Lose,
 }
 
@@ -244,8 +249,8 @@ fn origin() -> impl Strategy<Value = Origin> {
     ]
 }
 
-/// A command, the time that passed before it, where the divided run ends an entry or a batch, and what its replica does
-/// by itself after such a batch.
+/// One step: a command, the time that passes before it, whether the split run starts a new entry or batch there, and
+/// the local maintenance after that batch.
 type Step = (Command, u64, bool, bool, Local);
 
 fn step() -> impl Strategy<Value = Step> {
@@ -253,8 +258,8 @@ fn step() -> impl Strategy<Value = Step> {
     (command(), wait, any::<bool>(), any::<bool>(), local())
 }
 
-/// Applies the steps; an entry ends before time passes, and where `ends_entry` says so. A batch goes on with what the one
-/// before it left decoded if `stays_warm`. Sends that can be one command are, if `joins`.
+/// Applies the steps, starting a new entry whenever time passes or `ends_entry` returns true. With `stays_warm`, each
+/// batch reuses the previous batch's cache. With `joins`, consecutive sends are merged where possible.
 fn run(
     steps: &[Step],
     ends_entry: impl Fn(&Step) -> bool,
@@ -319,14 +324,14 @@ fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
     unpacked(&keys, dump)
 }
 
-/// The key of a pack's bodies, by the pack's: they differ in their tag alone.
+/// Returns the key of a pack's bodies, which differs from the pack's key only in the tag.
 fn bodies_of(pack: &[u8]) -> Vec<u8> {
     const TAG: usize = 13;
     assert_eq!(pack[TAG], Tag::Pack as u8);
     [&pack[..TAG], &[Tag::Bodies as u8], &pack[TAG + 1..]].concat()
 }
 
-/// As if each item of a pack were a pack of its own.
+/// Rewrites the dump so that each packed item has a key of its own.
 fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, Bytes> {
     let mut apart = BTreeMap::new();
     for (key, value) in &dump {
@@ -351,7 +356,8 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
     apart
 }
 
-/// Applies the steps as one entry, one by one, and divided as they say; hands out the first and the last state.
+/// Applies the steps in three ways and compares the results: in one batch, one by one, and split as the steps specify.
+/// Returns the first and the last of those states.
 fn alike_however_divided(steps: &[Step]) -> Result<(MemoryTables, MemoryTables), TestCaseError> {
     let (whole, outcomes) = run(steps, |_| false, |_| false, false, false, true);
     let (single, single_outcomes) = run(steps, |_| true, |_| true, true, true, false);

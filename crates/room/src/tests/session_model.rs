@@ -1,4 +1,4 @@
-//! Whatever is resent, by old streams or new ones: each sequence takes effect at most once, and in order.
+//! Checks that each sequence number takes effect at most once and in order, whatever old or new streams resend.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! How many writes the hot path makes, and how many reads what is rare: budgets, which are checked. How long the hot path
-//! takes is only told.
+//! Checks budgets for the number of writes on the hot path and the number of reads in rare operations. The hot path's
+//! duration is only printed.
 
 use conclave_types::{FeatureLevel, Timestamp};
 
@@ -57,7 +57,7 @@ fn pushes_and_posts_keep_to_their_write_budget() {
     assert!(posted <= 256 + 8, "{posted} writes for 256 posts");
 }
 
-/// A shard with 2,000 consumers, each of which holds one item. They are named after the items.
+/// Returns a shard with 2,000 consumers that each hold one item. Each consumer is named after its item number.
 fn with_consumers(level: FeatureLevel) -> Shard {
     let mut shard = Shard::with_room();
     shard.level = level;
@@ -98,11 +98,12 @@ fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);
     });
-    // Those of the 127 items before it could lie in one pack with it.
+    // The lookup also reads the 127 preceding items, because they could share a pack with this item.
     assert!(read < 200, "{read} pairs were read");
 }
 
-/// Batches of 256 commands of a session, over and over; the fastest is told, because others share the machine.
+/// Times repeated batches of 256 commands from one session. Prints the fastest batch, because other processes share the
+/// machine.
 #[expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,

@@ -1,4 +1,4 @@
-//! Versions of documents: what is made, kept and read back, whatever a replica compacts meanwhile.
+//! Tests that document versions are created, retained and read correctly, regardless of document compaction.
 
 use std::collections::BTreeMap;
 
@@ -27,21 +27,22 @@ fn numbers(shard: &Shard) -> Vec<u64> {
     versions(shard).into_iter().map(|version| version.version.0).collect()
 }
 
-/// Base and updates at a version, one after the other: a test's base is the updates that it replaces.
+/// Returns the base and the updates at a version, concatenated. In these tests a base is the concatenation of its
+/// updates.
 fn content(shard: &Shard, version: u64) -> String {
     let content = read::document_at(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
     let pieces = content.base.into_iter().chain(content.updates);
     pieces.map(|piece| String::from_utf8(piece.to_vec()).unwrap()).collect()
 }
 
-/// Pushes one byte.
+/// Pushes `text` as one update.
 fn write(shard: &mut Shard, text: &str) {
     let clock = shard.document("d").map_or(0, |document| document.updates);
     let pushed = shard.run(push_with("d", clocks(&[(1, clock, clock + 1)], &[], false), text));
     assert!(matches!(pushed, Outcome::Pushed { .. }), "{pushed:?}");
 }
 
-/// Replaces all updates up to a revision by a base that says the same.
+/// Compacts all updates up to a revision into a base with the same content.
 fn compact(shard: &mut Shard, upto: u64) {
     let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
     let from = header.map_or(Revision(0), |header| header.base_revision);
@@ -127,7 +128,7 @@ fn a_deleted_version_is_gone_and_the_others_are_not() {
 #[test]
 fn automatic_versions_are_thinned_out_by_age() {
     let mut shard = Shard::with_room();
-    // Ten days of work, a version every ten minutes; and one from long ago.
+    // Create one very old version, then ten days of edits with a version every ten minutes.
     write(&mut shard, "a");
     shard.run(save("d", "mine"));
     write(&mut shard, "a");
@@ -166,7 +167,7 @@ fn versions_have_limits_and_make_room_where_nobody_saved_them() {
     assert_eq!(versions(&shard).len(), MAX_AUTOMATIC_VERSIONS + MAX_SAVED_VERSIONS);
     shard.run(delete_version("d", numbers(&shard)[MAX_AUTOMATIC_VERSIONS]));
     write(&mut shard, "a");
-    // So large that all other automatic ones have to go, and one more of that size could not stay.
+    // This version is so large that all other automatic versions must be deleted, and a second one would not fit.
     assert!(matches!(shard.run(save_automatically("d", MAX_VERSIONS_BYTES - 19_900)), Outcome::VersionCreated { .. }));
     assert_eq!(versions(&shard).len(), MAX_SAVED_VERSIONS);
     write(&mut shard, "a");
@@ -290,7 +291,7 @@ proptest! {
                 prop_assert!(content(&shard, version) == made[&version], "version {version}");
             }
         }
-        // Nothing is kept for nobody.
+        // No archive remains that no version needs.
         numbers(&shard).into_iter().for_each(|version| drop(shard.run(delete_version("d", version))));
         sweep_all(&mut shard, 2);
         prop_assert_eq!(pasts(&shard), 0);

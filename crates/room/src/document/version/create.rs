@@ -1,7 +1,7 @@
-//! Makes a version of what a document holds now.
+//! Creates a version from the current content of a document.
 //!
-//! One that the host makes by itself is left out when nothing was pushed since the newest, so that a document nobody edits
-//! costs nothing. It also pays for itself: whatever is too old or too much by then goes in the same step.
+//! An automatic version is skipped if no update was pushed since the newest version, so an idle document costs nothing.
+//! The same command deletes the automatic versions that are too old or over the limits.
 
 use conclave_types::limits::{MAX_SAVED_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{DocumentPath, RoomUid};
@@ -19,9 +19,10 @@ pub struct CreateVersion {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub label: String,
-    /// The host makes it by itself: left out when nothing was pushed since the newest, and gone when it is old.
+    /// True for a version that the host creates. Such a version is skipped if no update was pushed since the newest
+    /// version, and is deleted when old.
     pub automatic: bool,
-    /// Of the document, as the leader holds it.
+    /// Size of the leader's copy of the document.
     pub bytes: u64,
 }
 
@@ -58,7 +59,7 @@ impl Apply for CreateVersion {
         known.retain(|(revision, _)| !gone.contains(revision));
         let saved = known.iter().filter(|(_, version)| !version.automatic).count();
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
-        // What is left over the limits was made by people: they say what goes.
+        // Versions still over the limits were saved by users, so only users may delete them.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
             return Err(Refusal::VersionLimit.into());
         }

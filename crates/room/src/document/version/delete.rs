@@ -1,4 +1,5 @@
-//! Deletes a version. What replicas held for it alone each removes by itself ([`crate::local::sweep`]).
+//! Deletes a version. Each replica separately removes the local data that only this version needed
+//! ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentPath, Revision, RoomUid};
 

@@ -1,7 +1,7 @@
-//! Which automatic versions go: the older they are, the fewer are kept.
+//! Selects the automatic versions to delete: the older the versions, the fewer are kept.
 //!
-//! Time is cut into slots, the same for all documents, and the newest version of a slot stands for it. So one that was kept
-//! yesterday is not given up today for another of the same hour.
+//! Time is divided into fixed slots, the same for all documents, and the newest version of each slot is kept. So a
+//! version kept yesterday is not replaced today by another version from the same hour.
 
 use conclave_types::limits::{MAX_AUTOMATIC_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{Revision, Timestamp};
@@ -11,13 +11,14 @@ use super::VersionRecord;
 const HOUR: u64 = 60 * 60 * 1_000;
 const DAY: u64 = 24 * HOUR;
 
-/// How wide a slot is for versions of an age. Of the last hour all are kept, and something for ever.
+/// Returns the slot width for versions of the given age. All versions of the last hour are kept, and the oldest slots
+/// never expire.
 fn slot_ms(age_ms: u64) -> u64 {
     let slots = [(HOUR, 1), (DAY, HOUR), (30 * DAY, DAY)];
     slots.into_iter().find(|(age, _)| age_ms <= *age).map_or(30 * DAY, |(_, slot)| slot)
 }
 
-/// Of versions in order, the newest of which is to stay.
+/// Returns the automatic versions to delete. `versions` is ordered oldest first, and the newest version is always kept.
 pub fn gone(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revision> {
     let (mut gone, mut kept) = (Vec::new(), 0);
     let mut bytes: u64 = versions.iter().map(|(_, version)| version.bytes).sum();
@@ -36,7 +37,7 @@ pub fn gone(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revis
             left.push((*revision, version.bytes));
         }
     }
-    // Too much all the same: the oldest first, and never what is being made.
+    // If the total size is still over the limit, delete the oldest first, but never the version being created.
     let newest = versions.last().map(|(revision, _)| *revision);
     while bytes > MAX_VERSIONS_BYTES
         && let Some((revision, of_version)) = left.pop().filter(|(revision, _)| Some(*revision) != newest)

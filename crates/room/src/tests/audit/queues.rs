@@ -1,4 +1,4 @@
-//! What the tables of one queue say of each other.
+//! Checks that the records and indexes of one queue are consistent with each other.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use crate::queue::story::MAX_FAILURES;
 use crate::queue::suspects::{MAX_SUSPECTS, Suspect};
 use crate::queue::{AckedBlock, InFlight, Item, Past, QueueHeader};
 
-/// How late a queue may look at what its time has come.
+/// Maximum delay between a deadline and the queue timer that handles it.
 const SPACING_MS: u64 = 20;
 
 #[derive(Default)]
@@ -25,31 +25,31 @@ pub(super) struct QueueTables {
     items: BTreeMap<u64, Item>,
     packs: BTreeMap<u64, Pack>,
     bodies: BTreeMap<u64, Bodies>,
-    /// Of packs, in their first waiting.
+    /// Packed items that were never delivered.
     fresh: BTreeSet<u64>,
     ready: BTreeMap<u64, (Vec<u8>, Past)>,
     in_flight: BTreeMap<u64, InFlight>,
     delayed: BTreeMap<u64, (Timestamp, Past)>,
     delayed_until: BTreeMap<u64, Timestamp>,
-    /// Behind their heads, by item: the whole key.
+    /// Full keys of the items that wait in a group, by item number.
     grouped: BTreeMap<u64, Vec<u8>>,
-    /// Heads, by the whole key of the group.
+    /// Head item of each group, by the group's full key.
     groups: BTreeMap<Vec<u8>, u64>,
     acked: BTreeMap<u64, AckedBlock>,
     consumers: BTreeMap<String, ConsumerRecord>,
     expiries: BTreeMap<u64, Timestamp>,
-    /// By the whole key of the message.
+    /// Deduplication records, by their full key.
     messages: BTreeMap<Vec<u8>, SentMessage>,
     to_forget: BTreeMap<Vec<u8>, Timestamp>,
 }
 
-/// A key that names the same thing a second time is an error.
+/// Inserts into the map, and panics if the key is already present.
 fn add<K: Ord + Clone + Debug, V>(map: &mut BTreeMap<K, V>, key: K, value: V) {
     assert!(map.insert(key.clone(), value).is_none(), "{key:?} is there twice");
 }
 
 impl QueueTables {
-    /// Takes in a pair of the queue; `false` if its tag is none of a queue's.
+    /// Collects one key and value of the queue. Returns `false` if the key's tag is not a queue tag.
     pub fn look_at(&mut self, keys: &Keys, (room, queue): (RoomUid, QueueNumber), key: &[u8], value: Bytes) -> bool {
         let (tag, _) = keys.parse_room_data(key).unwrap();
         let item = || Keys::parse_item(key).unwrap();
@@ -106,7 +106,7 @@ impl QueueTables {
         self.audit_timers(header, clock);
     }
 
-    /// Shows the items of packs as if each were stored by itself.
+    /// Adds packed items to the maps as if each were stored individually.
     fn unpack(&mut self) {
         assert_eq!(numbers(&self.packs), numbers(&self.bodies), "packs without bodies, or bodies without a pack");
         for (first, pack) in std::mem::take(&mut self.packs) {
@@ -127,7 +127,7 @@ impl QueueTables {
         }
     }
 
-    /// Every item stands in one place, and under its own priority and time there.
+    /// Checks that every item is in exactly one state index, under its own priority and time.
     fn audit_places(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let [ready, in_flight] = [numbers(&self.ready), numbers(&self.in_flight)];
         let places = [ready, in_flight, numbers(&self.delayed), numbers(&self.grouped), self.fresh.clone()];
@@ -158,7 +158,7 @@ impl QueueTables {
         for (number, item) in &self.items {
             match (item.expires, self.expiries.get(number)) {
                 (Some(expires), Some(indexed)) => assert_eq!(expires, *indexed),
-                // It goes when its receiver gives it back.
+                // A leased item that expired has no expiry key. The item is deleted when its delivery ends.
                 (Some(_), None) => assert!(self.in_flight.contains_key(number), "nobody ends the life of {number}"),
                 (None, indexed) => assert_eq!(indexed, None),
             }
@@ -166,7 +166,7 @@ impl QueueTables {
         assert!(self.expiries.keys().all(|number| self.items.contains_key(number)), "the end of a life that is over");
     }
 
-    /// The first of each group is its head; all others are behind it.
+    /// Checks that the first item of each group is its head, and that all other items wait in the group.
     fn audit_groups(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let (mut heads, mut behind) = (BTreeMap::new(), BTreeMap::new());
         for (number, item) in &self.items {
@@ -246,7 +246,7 @@ impl QueueTables {
         assert_eq!(forget_at, self.to_forget, "messages are remembered just as long as it says");
     }
 
-    /// Whatever waits for time is looked at soon after its time, and not only from behind it.
+    /// Checks that every deadline has a timer that fires soon after it and whose scan does not skip it.
     fn audit_timers(&self, header: &QueueHeader, clock: Timestamp) {
         let delayed = self.delayed.values().map(|(due, _)| *due).min();
         let leases = self.in_flight.values().map(|in_flight| in_flight.deadline.plus_ms(1)).min();

@@ -1,4 +1,4 @@
-//! Short ways to write commands, most of them for the room `ROOM` and its queue `jobs`.
+//! Helpers that build commands, mostly for the room `ROOM` and its queue `jobs`.
 
 use bytes::Bytes;
 use conclave_types::{
@@ -45,7 +45,7 @@ pub fn send(bodies: &[&str]) -> Operation {
     send_with(bodies, ItemOptions::default)
 }
 
-/// Items that all ask for the same.
+/// Builds a send of items that all have the same options.
 pub fn send_with(bodies: &[&str], options: impl Fn() -> ItemOptions) -> Operation {
     send_each(&bodies.iter().map(|body| (*body, options())).collect::<Vec<_>>())
 }
@@ -97,7 +97,7 @@ pub fn lease_as(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) 
     })
 }
 
-/// A lease for a consumer, which holds at most `window` then.
+/// Builds a lease command for a consumer that may hold at most `window` deliveries.
 pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease(max_items);
     if let Operation::LeaseItems(LeaseItems { consumer: by, window: most, .. }) = &mut operation {
@@ -106,7 +106,7 @@ pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     operation
 }
 
-/// Leases items for a stream of ann's consumer.
+/// Builds a lease command for a stream of the given consumer of the participant `ann`.
 pub fn stream_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease_for(consumer, max_items, window);
     if let Operation::LeaseItems(LeaseItems { receiver, .. }) = &mut operation {
@@ -115,13 +115,13 @@ pub fn stream_for(consumer: &str, max_items: u32, window: u32) -> Operation {
     operation
 }
 
-/// Records an event of a stream of ann's consumer.
+/// Builds a stream event for the given consumer of the participant `ann`.
 pub fn stream_event(consumer: &str, event: StreamEvent) -> Operation {
     let (consumer, participant) = (consumer.to_owned(), "ann".parse().unwrap());
     Operation::RecordStreamEvent(RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event })
 }
 
-/// A receive of at most once.
+/// Builds an at-most-once receive.
 pub fn take(max_items: u32) -> Operation {
     let mut operation = lease(max_items);
     if let Operation::LeaseItems(LeaseItems { take, .. }) = &mut operation {
@@ -164,7 +164,7 @@ pub fn reject(of: &[(u64, u32)]) -> Operation {
     })
 }
 
-/// Gives deliveries back that nobody tried.
+/// Builds a nack that releases deliveries without counting them as attempts.
 pub fn release(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
     let (room, queue, reason) = (ROOM, queue(), String::new());
     let deliveries = deliveries(of);
@@ -183,7 +183,7 @@ pub fn extend(of: &[(u64, u32)], lease_ms: u64) -> Operation {
     Operation::ExtendLeases(ExtendLeases { room: ROOM, queue: queue(), deliveries: deliveries(of), lease_ms })
 }
 
-/// Makes the queue with these settings.
+/// Builds a command that creates the queue with these settings.
 pub fn make(settings: SettingsPatch) -> Operation {
     Operation::ConfigureQueue(ConfigureQueue { room: ROOM, queue: queue(), how: Configure::Create, settings })
 }
@@ -208,7 +208,7 @@ pub fn purge(max_items: u32) -> Operation {
     Operation::PurgeItems(PurgeItems { room: ROOM, queue: queue(), max_items })
 }
 
-/// The same on another queue.
+/// Redirects a queue operation to the queue `name`.
 pub fn on(name: &str, mut operation: Operation) -> Operation {
     match &mut operation {
         Operation::SendItems(SendItems { queue, .. })
@@ -231,7 +231,7 @@ pub fn path(path: &str) -> DocumentPath {
     path.parse().unwrap()
 }
 
-/// A push by ann with the clocks `added` (client, from, to) and as many bytes as clocks.
+/// Builds a push by `ann` that adds the clocks (client, from, to), with one update byte per clock.
 pub fn push(document: &str, added: &[(u64, u64, u64)]) -> Operation {
     push_with(
         document,
@@ -269,7 +269,7 @@ pub fn delete_document(document: &str) -> Operation {
     Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document) })
 }
 
-/// A version that somebody saves, of a document of 100 bytes.
+/// Builds a command that saves a user's version of a 100-byte document.
 pub fn save(document: &str, label: &str) -> Operation {
     Operation::CreateVersion(CreateVersion {
         room: ROOM,
@@ -280,7 +280,7 @@ pub fn save(document: &str, label: &str) -> Operation {
     })
 }
 
-/// A version that the host makes by itself.
+/// Builds a command that saves an automatic version.
 pub fn save_automatically(document: &str, bytes: u64) -> Operation {
     Operation::CreateVersion(CreateVersion {
         room: ROOM,

@@ -1,7 +1,7 @@
-//! Queues as one would write them without tables: lists of items, looked through from the front.
+//! Reference model of queues, with in-memory lists of items that are scanned from the front.
 //!
-//! What happens when is exact but for time: nobody is promised the millisecond, so what time did is taken over from the
-//! shard ([`Plain::follow`]), after a look at whether it may be so.
+//! The model is exact except for timers, which are not guaranteed to the millisecond. So the model copies the effects
+//! of timers from the shard ([`Plain::follow`]), after checking that they are allowed.
 
 mod queue;
 mod time;
@@ -19,10 +19,10 @@ use crate::{
 
 pub use queue::{Item, Place, Queue};
 
-/// Receiver number of streams. All other numbers are receive calls.
+/// Receiver number that represents a stream. All other numbers represent unary receive calls.
 pub const STREAM: u64 = 4;
 
-/// The end of an item. Each has one.
+/// The way in which an item was finally removed. Each item ends exactly once.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Fate {
     Acked,
@@ -69,7 +69,7 @@ impl Plain {
         Revision(self.revision)
     }
 
-    /// A queue that is made now.
+    /// Returns a newly created queue.
     fn made(&self) -> Queue {
         Queue { last: self.last_item, ..Queue::default() }
     }
@@ -267,7 +267,7 @@ impl Plain {
         Outcome::Advanced { more: false }
     }
 
-    /// A delivery led to nothing. What dies gets a number of the queue of dead letters, if it is not the next.
+    /// Handles a failed delivery. If the item is dead-lettered, `letter` overrides its number in the dead-letter queue.
     fn fail(&mut self, name: &str, number: u64, kind: FailureKind, delay: Option<u64>, letter: Option<u64>) {
         let now = self.now;
         let queue = self.queues.get_mut(name).unwrap();
@@ -310,7 +310,7 @@ impl Plain {
         queue.wait_again(number, wait, now);
     }
 
-    /// Nobody tried what was delivered.
+    /// Requeues a released item without counting the delivery as an attempt.
     fn put_back(&mut self, name: &str, number: u64, wait: u64) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.totals.failed += 1;
@@ -430,7 +430,7 @@ impl Plain {
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
-    /// Takes over which items a purge discarded.
+    /// Copies from the shard which items a purge discarded, and checks that the choice is allowed.
     pub fn purge(&mut self, name: &str, most: u32, seen: &BTreeMap<u64, ItemView>) -> Outcome {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let gone: Vec<u64> = queue.items.keys().filter(|number| !seen.contains_key(number)).copied().collect();

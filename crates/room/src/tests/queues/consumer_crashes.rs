@@ -1,4 +1,4 @@
-//! Consumers that crash: which deliveries fail, and how their items are delivered again.
+//! Tests consumer crashes: which deliveries fail, and how their items are redelivered.
 
 mod expired_leases;
 
@@ -6,7 +6,7 @@ use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{FailureKind, Outcome, Overflow, SettingsPatch, StreamEvent};
 
-/// Isolation time of an item after one shared loss.
+/// Time for which an item is isolated after one crash in which its consumer held several items.
 const ISOLATION_MS: u64 = 20_000;
 const HOUR_MS: u64 = 60 * MINUTE;
 

@@ -16,7 +16,7 @@ fn buried_in(queue: Option<&str>) -> SettingsPatch {
     SettingsPatch { dead_letter_queue, ..SettingsPatch::default() }
 }
 
-/// The dead letters of a queue, out of it.
+/// Removes and returns the dead letters in a queue.
 fn letters(shard: &mut Shard, queue: &str) -> Vec<(DeliveredItem, DeadLetter)> {
     let deliveries = leased(shard.run(on(queue, take(128))));
     deliveries.into_iter().map(|delivery| (delivery.clone(), delivery.dead.unwrap())).collect()

@@ -11,7 +11,7 @@ fn page(shard: &Shard, place: ItemPlace, after: Option<&[u8]>, limits: (usize, u
     read::items(&shard.tables, GROUP, ROOM, &queue(), place, after, limits).unwrap().unwrap()
 }
 
-/// All items of a place, so many at a time.
+/// Returns all items in one state, read in pages of `limit` items.
 fn all(shard: &Shard, place: ItemPlace, limit: usize) -> Vec<ItemView> {
     let (mut items, mut after) = (Vec::new(), None);
     loop {
@@ -29,7 +29,8 @@ fn ann() -> ParticipantName {
     "ann".parse().unwrap()
 }
 
-/// A queue with something in each place: 1 and 7 ready, 2 and 6 in flight, 3 and 8 delayed, 5 and 9 behind 4.
+/// Returns a shard with items in every state: 1, 4 and 7 ready, 2 and 6 in flight, 3 and 8 delayed, 5 and 9 waiting in
+/// the group of 4.
 fn full_house() -> Shard {
     let mut shard = Shard::with_room();
     let late = |ms| ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
@@ -244,7 +245,7 @@ fn the_attempt_that_holds_an_item_is_read() {
 #[test]
 fn stats_tell_age_rates_and_dead_letters() {
     let mut shard = Shard::with_room();
-    // A stretch of the meter begins here.
+    // A rate window begins at this time.
     shard.now = 1_000_000;
     shard.run(make(SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() }));
     let stats =

@@ -145,7 +145,7 @@ fn an_item_that_waits_longer_than_it_lives_is_delivered() {
     }
 }
 
-/// Items so large that what is due of them is no work for one entry.
+/// The items are so large that one entry cannot handle all due items.
 #[test]
 fn what_is_due_is_bounded_in_bytes_too() {
     let large = "x".repeat(1 << 20);

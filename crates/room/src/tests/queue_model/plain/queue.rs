@@ -1,4 +1,4 @@
-//! One queue of the model: what stands where, and the rules that concern it alone.
+//! Models one queue: the states of its items, and the rules that involve no other queue.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use crate::{DeadLetter, DeliveryResult, Failure, FailureKind, Overflow, QueueSet
 #[derive(Debug, Clone, PartialEq)]
 pub enum Place {
     Ready,
-    /// Another of its group is before it.
+    /// Waiting for an earlier item of the same group.
     Behind,
     Delayed(u64),
     Leased {
@@ -21,9 +21,9 @@ pub enum Place {
         lease_ms: u64,
         consumer: String,
         receiver: u64,
-        /// A receive call got the item as a suspect.
+        /// True if a receive call got the item while it was suspected of crashing a consumer.
         is_suspect: bool,
-        /// How the delivery fails, if the client has disconnected.
+        /// Kind of failure to record for the delivery, set if the client has disconnected.
         lost: Option<FailureKind>,
     },
 }
@@ -48,13 +48,13 @@ pub struct Queue {
     pub settings: QueueSettings,
     pub items: BTreeMap<u64, Item>,
     pub last: u64,
-    /// Attempt and time.
+    /// Attempt and time of each acknowledgement, by item number.
     pub acked: BTreeMap<u64, (u32, u64)>,
     /// Delayed items that a consumer without deliveries may receive earlier.
     pub suspects: BTreeSet<u64>,
-    /// Item, and until when the message is known.
+    /// Item number and expiry time of each message id.
     pub messages: BTreeMap<Bytes, (u64, u64)>,
-    /// Deadlines and durations of expired leases, by consumer. May have consumers that hold nothing any more.
+    /// Deadlines and durations of expired leases, by consumer. May include consumers that no longer hold a lease.
     pub losses: BTreeMap<String, Vec<(u64, u64)>>,
     pub totals: QueueTotals,
 }
@@ -71,13 +71,13 @@ impl Item {
             .is_some_and(|last| [FailureKind::ConsumerLost, FailureKind::SharedLoss].contains(&last.kind))
     }
 
-    /// Time that a suspect waits for a free consumer.
+    /// Returns how long a suspect item waits for an idle consumer.
     pub fn isolation_ms(&self) -> u64 {
         let together = self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss);
         together.fold(10_000, |wait, _| 2 * wait)
     }
 
-    /// A view of it must say this.
+    /// Asserts that the shard's view of the item matches the model.
     pub fn check(&self, number: u64, view: &ItemView) {
         let (mut due, mut held) = (None, None);
         let place = match &self.place {
@@ -126,12 +126,12 @@ impl Queue {
         (self.items.len() - self.leased().count()) as u64
     }
 
-    /// What is out, as it was delivered.
+    /// Returns the (item, attempt) pairs of the in-flight deliveries.
     pub fn deliveries(&self) -> Vec<(u64, u32)> {
         self.leased().map(|(number, item, _)| (*number, item.attempts)).collect()
     }
 
-    /// When leases, delays, lives and messages end, from now on.
+    /// Returns the future deadlines of all leases, delays, item expiries and message ids.
     pub fn ends(&self, now: u64) -> Vec<u64> {
         let of_place = self.items.values().filter_map(|item| match item.place {
             Place::Leased { deadline, .. } => Some(deadline),
@@ -171,12 +171,12 @@ impl Queue {
         ended
     }
 
-    /// Items that wait behind others of their group.
+    /// Returns the number of items that wait for an earlier item of their group.
     pub fn behind(&self) -> usize {
         self.items.values().filter(|item| item.place == Place::Behind).count()
     }
 
-    /// Whether this consumer holds as much as one may.
+    /// True if this consumer has reached the lease limit per consumer.
     pub fn is_full(&self, consumer: &str) -> bool {
         let bound = self.settings.max_in_flight_per_consumer as usize;
         bound > 0 && self.leased().filter(|(_, _, by)| *by == consumer).count() >= bound
@@ -188,13 +188,13 @@ impl Queue {
         !self.leased().any(|(_, item, by)| by == consumer && (is_stream || is_suspect(item)))
     }
 
-    /// Forgets the losses of consumers that hold nothing.
+    /// Drops the recorded expired leases of consumers that hold no lease.
     pub fn forget_losses(&mut self) {
         let holders: BTreeSet<String> = self.leased().map(|(_, _, consumer)| consumer.to_owned()).collect();
         self.losses.retain(|consumer, _| holders.contains(consumer));
     }
 
-    /// Whether a receive call of this consumer could be given something.
+    /// True if a receive call by this consumer could get an item.
     pub fn may_receive(&self, consumer: &str) -> bool {
         let suspects = if self.may_receive_suspect(consumer, false) { self.suspects.len() } else { 0 };
         self.settings.state == QueueState::Active
@@ -203,12 +203,12 @@ impl Queue {
             && !self.is_full(consumer)
     }
 
-    /// When an item that lives so long, and can be delivered from then on, is gone.
+    /// Returns the expiry time of an item that becomes deliverable at `from` and has the given time to live.
     pub fn end_of_life(&self, from: u64, ttl_ms: Option<u64>) -> Option<u64> {
         ttl_ms.into_iter().chain(self.settings.retention_ms).min().map(|lives| from + lives)
     }
 
-    /// The first of each group is not behind anybody.
+    /// Makes the first item of each group ready if it is still waiting in the group.
     pub fn pass_turns(&mut self) {
         let mut seen = BTreeSet::new();
         for item in self.items.values_mut() {
@@ -273,7 +273,8 @@ impl Queue {
         self.items.insert(self.last, item);
     }
 
-    /// What goes so that so many more fit; none if they do not.
+    /// Drops items so that `more` new items fit, and returns the dropped bodies. Returns `None` if the new items cannot
+    /// fit.
     pub fn make_room(&mut self, more: usize) -> Option<Vec<Bytes>> {
         let too_many = (self.items.len() + more).saturating_sub(self.settings.max_items as usize);
         let mut dropped = Vec::new();

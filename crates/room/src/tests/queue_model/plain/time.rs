@@ -1,4 +1,4 @@
-//! Takes over from the shard what time did, and checks that it may.
+//! Copies the effects of timers from the shard into the model, and checks that they are allowed.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,12 @@ use super::super::super::harness::MINUTE;
 use super::{Fate, Place, Plain};
 use crate::read::{ItemPlace, ItemView};
 
-/// How late a queue may look at what its time has come.
+/// Maximum delay between a deadline and the queue timer that handles it.
 const SPACING_MS: u64 = 20;
 
 impl Plain {
-    /// Takes over what time did to the items, checking that it may; and, if `is_done`, that it did all that it must.
+    /// Copies the effects of timers on items from the shard, and checks that none fired early. If `is_done`, also
+    /// checks that none is overdue.
     pub fn follow(&mut self, seen: &BTreeMap<String, BTreeMap<u64, ItemView>>, is_done: bool) {
         let (now, mut is_seen) = (self.now, false);
         let must = |at: u64| is_done && at + SPACING_MS < now;
@@ -77,7 +78,7 @@ impl Plain {
         self.next_revision(is_seen);
     }
 
-    /// Takes over which acknowledgements were forgotten.
+    /// Drops the acknowledgements that the shard has expired, and checks that none expired early.
     pub fn follow_acked(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {

@@ -1,22 +1,22 @@
-//! Crashes that nobody reports: the leases of what the worker held expire.
+//! Tests unreported consumer crashes, which are detected only when the worker's leases expire.
 
 use conclave_types::FeatureLevel;
 
 use super::*;
 use crate::Receiver;
 
-/// Receives an item for ann's worker by a call of its own, as each of its threads does.
+/// Receives one item with a separate unary call, as each thread of a worker does.
 fn received_by_thread(shard: &mut Shard) -> Vec<(u64, u32)> {
     received_for(shard, 30_000)
 }
 
-/// As [`received_by_thread`], with a lease of this duration.
+/// Like [`received_by_thread`], with the given lease duration.
 fn received_for(shard: &mut Shard, lease_ms: u64) -> Vec<(u64, u32)> {
     let receiver = Receiver::Consumer { participant: "ann".parse().unwrap() };
     ids(&leased(shard.run(lease_as(1, receiver, false, lease_ms))))
 }
 
-/// Lets the leases end of so many items, each of which a thread of the worker held.
+/// Returns a shard in which `items` items were each leased by a thread of one worker, and all the leases have expired.
 fn lost_by_threads(settings: SettingsPatch, items: usize) -> Shard {
     let mut shard = sent(settings, items);
     (0..items).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
@@ -31,7 +31,7 @@ fn leases_of_one_consumer_that_expire_together_are_a_shared_loss() {
     (0..3).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
     shard.run(lease_for("another", 1, 0));
     shard.wait(30_001);
-    // The first command ends the leases of items 1 and 2 alone.
+    // The first command expires only the leases of items 1 and 2.
     assert_eq!(shard.run(advance(3)), Outcome::Advanced { more: true });
     audit(&shard.tables);
     shard.advance();
@@ -197,7 +197,7 @@ fn receive_calls_of_one_consumer_hold_one_suspect_at_a_time() {
 
 #[test]
 fn suspect_is_the_cause_of_a_crash_whatever_other_threads_held() {
-    // An unreported crash is noticed 30 seconds later. Item 2 is not isolated any more then.
+    // An unreported crash is detected 30 seconds later, when item 2 is no longer isolated.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
         let mut shard = lost_by_threads(attempts(1), 2);
         shard.run(send(&["new"]));
@@ -222,7 +222,7 @@ fn leases_of_one_receive_call_are_a_shared_loss_if_some_were_extended() {
         shard.run(extend(&[(item, 1)], 30_000));
         audit(&shard.tables);
     }
-    // Each lease expires alone: item 3 after 30 seconds, the others one and two seconds later.
+    // The leases expire at different times: item 3 after 30 seconds, the others one and two seconds later.
     for (wait, isolated) in [(28_001, 1), (1_000, 2), (1_000, 3)] {
         shard.wait(wait);
         shard.advance();
