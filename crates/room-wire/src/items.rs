@@ -11,8 +11,8 @@ use conclave_types::Timestamp;
 use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY};
 use prost::Message;
 
-/// What an item asks for beside being delivered; none for one that asks for nothing. `index` names it in the error, and
-/// `now` is the room's clock, by which a moment may be too far away; few items need it read.
+/// Validates the delivery options of an item, and returns `None` if the item has none. `index` identifies the item in
+/// errors. `now` reads the room's clock, and is only called to check that a delivery time is not too far in the future.
 pub fn item_options(
     item: &v1::NewItem,
     index: usize,
@@ -59,7 +59,7 @@ pub fn item_options(
     Ok((options != ItemOptions::default()).then_some(options))
 }
 
-/// A delivery as its receiver gets it; `clock` is the applied clock of the moment. The body stays a slice.
+/// Converts a delivered item to its public API message, without copying the body. `clock` is the current applied clock.
 pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, Malformed> {
     let sent = v1::NewItem::decode(item.item).map_err(|_| Malformed("a stored item is not readable"))?;
     Ok(v1::Delivery {
@@ -78,7 +78,7 @@ pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, M
     })
 }
 
-/// An item where it stands, for one who looks at it.
+/// Converts a stored item and its state to the public API message for browsing a queue.
 pub fn queue_item(view: ItemView) -> Result<v1::QueueItem, Malformed> {
     let state = match view.place {
         ItemPlace::Ready => v1::ItemState::Ready,
@@ -136,7 +136,7 @@ fn dead_letter(dead: DeadLetter) -> Result<v1::DeadLetter, Malformed> {
     })
 }
 
-/// A group, which was text when it was sent.
+/// Converts a stored group name back to text. The name was valid UTF-8 when the item was sent.
 fn text(group: Option<Bytes>) -> Result<String, Malformed> {
     String::from_utf8(group.unwrap_or_default().into()).map_err(|_| Malformed("a stored group is not readable"))
 }

@@ -1,10 +1,12 @@
-//! The payload of a log entry: a time stamp and commands, as `proto/conclave/internal/v1/log.proto` writes them.
+//! Encodes and decodes the payload of a log entry: a time stamp and commands, in the format of
+//! `proto/conclave/internal/v1/log.proto`.
 //!
-//! Frequent operations are the hot path of every write, on the leader and on every follower, so their codec is written by
-//! hand: [`encode_batch`] copies each payload once, [`decode_batch`] not at all. Names that a session repeats are written
-//! once, which saves a third of an entry of small sends. The tests compare it with the generated types of `log.proto`.
+//! Frequent operations are the hot path of every write, on the leader and on every follower, so their codec is written
+//! by hand: [`encode_batch`] copies each payload once, and [`decode_batch`] copies none. Names that a session repeats
+//! are written once, which saves a third of an entry of small sends. The tests compare the codec with the generated
+//! types of `log.proto`.
 //!
-//! [Rare operations](rare) use those generated types.
+//! [Rare operations](rare) are encoded with the generated types.
 
 use bytes::Bytes;
 use conclave_proto::wire::Malformed;
@@ -16,10 +18,11 @@ mod decode;
 mod encode;
 mod rare;
 
-/// The schema of entries of the first feature level. Those before it were never in a release.
+/// Schema number of log entries at the first feature level. Earlier schemas were never released.
 const FIRST_SCHEMA: u32 = 7;
 
-/// The schema of a level's entries. A new operation or field, or a change of what an entry means, is a new level.
+/// Returns the schema number of log entries at a feature level. A new operation, a new field or a change in the meaning
+/// of an entry requires a new level.
 const fn schema_of(level: FeatureLevel) -> u32 {
     FIRST_SCHEMA + level.0 - FeatureLevel::FIRST.0
 }
@@ -29,12 +32,13 @@ fn level_of(schema: u32) -> Option<FeatureLevel> {
     (level <= FeatureLevel::LATEST).then_some(level)
 }
 
-/// Why an entry was not understood. A replica that meets this stops its shard: skipping would make it diverge.
+/// Error for a log entry that cannot be decoded. The replica then stops the shard, because skipping the entry would
+/// make the replica diverge.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeBatchError {
     #[error("log entry has schema {found}, this version knows {FIRST_SCHEMA} to {known}")]
     UnknownSchema { found: u32, known: u32 },
-    /// Also an operation or origin.
+    /// The entry has an unknown field, operation or origin.
     #[error("log entry has field {field} in {message}, which its schema does not have")]
     UnknownField { message: &'static str, field: u32 },
     #[error("log entry lacks {field} of {message}")]
@@ -47,9 +51,9 @@ pub enum DecodeBatchError {
 
 type Decoded<T> = Result<T, DecodeBatchError>;
 
-/// Encodes what one log entry proposes.
+/// Encodes a time stamp and commands as the payload of one log entry.
 pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
-    /// Schema, time, and the names of a first command.
+    /// Bytes reserved for the schema, the time and the names in the first command.
     const FIRST_BYTES: usize = 256;
     let expected = commands.iter().map(encode::expected_bytes).sum::<usize>();
     let mut out = Vec::with_capacity(FIRST_BYTES + expected);
@@ -57,7 +61,8 @@ pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
     out.into()
 }
 
-/// Decodes what [`encode_batch`] wrote. Payloads of the commands are slices of `entry` and keep all of it alive.
+/// Decodes the output of [`encode_batch`]. Payloads of the commands are slices of `entry` and keep the whole entry in
+/// memory.
 pub fn decode_batch(entry: Bytes) -> Result<(Stamp, Vec<Command>), DecodeBatchError> {
     decode::batch(&entry)
 }

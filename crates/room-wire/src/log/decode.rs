@@ -1,7 +1,7 @@
 //! Decodes a batch without copying payloads: items, updates, messages and request ids stay slices of the entry.
 //!
-//! Stricter than protobuf: an unknown field is an error, because skipping what another version wrote would make replicas
-//! diverge.
+//! The decoder is stricter than protobuf: an unknown field is an error, because skipping data written by another
+//! version would make replicas diverge.
 
 mod again;
 mod documents;
@@ -40,7 +40,7 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
         match field? {
             (1, value) => schema = u32_of(value)?,
             (2, value) => time = Timestamp(value.uint()?),
-            // The schema comes first, so that nothing of an unknown one is interpreted.
+            // The schema number comes first, so commands of an unknown schema are never decoded.
             (3, value) if level_of(schema).is_some() => decoder.take(value.bytes()?)?,
             (3, _) => break,
             (number, _) => return Err(unknown("Batch", number)),
@@ -51,15 +51,16 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
     Ok((Stamp { time, level }, decoder.commands))
 }
 
-/// Room for so many is made at first.
+/// Initial capacity of the list of decoded commands.
 const EXPECTED_COMMANDS: usize = 16;
 
-/// Commands of a batch mostly repeat a few names: the last of each kind is shared instead of parsed again.
+/// Decoder for the commands of one batch. Commands mostly repeat a few names, so the decoder caches the last name of
+/// each kind instead of parsing the name again.
 struct Decoder<'a> {
     entry: &'a Bytes,
-    /// Decoded so far.
+    /// Commands decoded so far.
     commands: Vec<Command>,
-    /// Where among them is what a later one may repeat.
+    /// Indices of the earlier commands whose fields a later command may reuse.
     before: Before,
     participant: Option<ParticipantName>,
     project: Option<ProjectId>,
@@ -204,7 +205,7 @@ impl Decoder<'_> {
         }))
     }
 
-    /// The same message for sends of one item each.
+    /// Decodes a run of single-item sends, which uses the same protobuf message as `SendItems`.
     fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {
@@ -277,7 +278,7 @@ impl Decoder<'_> {
         Ok(Operation::AckDeliveries(AckDeliveries { room: room.uid()?, queue: self.queue(queue)?, deliveries }))
     }
 
-    /// A slice of the entry, not a copy.
+    /// Returns the bytes of a field as a slice of the entry, without copying.
     fn shared(&self, value: Value<'_>) -> Decoded<Bytes> {
         Ok(self.entry.slice_ref(value.bytes()?))
     }

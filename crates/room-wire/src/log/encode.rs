@@ -1,4 +1,4 @@
-//! Encodes a batch in one pass, straight from the domain's types: a payload is copied once, into the entry.
+//! Encodes a batch in one pass, directly from the state machine's types. Each payload is copied once, into the entry.
 
 mod again;
 mod queues;
@@ -34,8 +34,8 @@ pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
     }
 }
 
-/// About what a command takes when encoded, alone or repeating another. Only a guess: it decides how much is reserved,
-/// never what is written.
+/// Estimates the encoded size of a command. The estimate only affects how much memory is reserved, never the encoded
+/// bytes.
 pub(super) fn expected_bytes(command: &Command) -> usize {
     const SMALL_FIELDS: usize = 24;
     SMALL_FIELDS + operation_bytes(&command.operation)
@@ -221,8 +221,8 @@ fn retention(out: &mut Vec<u8>, retention: &MessageRetention) {
     });
 }
 
-/// Fields 6 to 8 of a push.
-/// Three fields that follow one another: what is added, what is required, and whether anything is deleted.
+/// Writes an update's clocks as three consecutive fields (6 to 8 in a push): added clocks, required clocks and the
+/// delete flag.
 fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     if !clocks.added.is_empty() {
         nested(out, field, added_bytes(clocks), |out| {
@@ -244,7 +244,7 @@ fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     flag(out, field + 2, clocks.deletes);
 }
 
-/// A client of 32 bits, as Yjs draws them, and small clocks.
+/// Estimates the encoded size of the added clocks, assuming 32-bit Yjs client ids and small clock values.
 fn added_bytes(clocks: &UpdateClocks) -> usize {
     clocks.added.len() * 9
 }
@@ -290,15 +290,15 @@ fn bytes(out: &mut Vec<u8>, field: u32, value: &[u8]) {
     }
 }
 
-/// An element of a list is written even when it is empty.
+/// Writes one element of a repeated field, even if the element is empty.
 fn element(out: &mut Vec<u8>, field: u32, value: &[u8]) {
     encode_varint(u64::from(field << 3 | LENGTH_DELIMITED), out);
     encode_varint(value.len() as u64, out);
     out.extend_from_slice(value);
 }
 
-/// Writes the content first and its length afterwards, into room kept by the expected length; where that was wrong the
-/// content moves by a byte or two.
+/// Writes a nested message: reserves space for the length prefix based on `expected`, writes the content, then fills in
+/// the length. If the estimate was wrong, the content is shifted by a byte or two.
 fn nested(out: &mut Vec<u8>, field: u32, expected: usize, content: impl FnOnce(&mut Vec<u8>)) {
     encode_varint(u64::from(field << 3 | LENGTH_DELIMITED), out);
     let kept = encoded_len_varint(expected as u64);

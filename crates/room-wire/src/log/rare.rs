@@ -1,7 +1,7 @@
-//! Rare operations: each is encoded as its generated message of `log.proto`.
+//! Encodes and decodes rare operations with the generated message types of `log.proto`.
 //!
-//! Generated code skips fields that it does not know, and a replica that skipped one would diverge. So the decoder
-//! refuses a message whose fields do not account for all its bytes.
+//! Generated code skips unknown fields, and a replica that skipped a field would diverge. So the decoder rejects a
+//! message whose known fields do not account for all its bytes.
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
@@ -15,7 +15,7 @@ use prost::Message;
 
 use super::{Decoded, room_uid, unknown};
 
-/// Conversion between an operation and its message.
+/// Conversion between an operation and its protobuf message.
 trait Rare: Sized {
     type Message: Message + Default;
 
@@ -26,7 +26,8 @@ trait Rare: Sized {
 
 macro_rules! rare_operations {
     ($($field:literal => $name:ident,)*) => {
-        /// A pattern for all rare operations. With it, the compiler finds an operation that has no codec.
+        /// Expands to a pattern that matches all rare operations, so the compiler reports any operation without a
+        /// codec.
         macro_rules! any_operation {
             () => { $(Operation::$name(_))|* };
         }
@@ -48,7 +49,7 @@ macro_rules! rare_operations {
     };
 }
 
-// By their field numbers in `Command`.
+// Each rare operation with its field number in the `Command` message.
 rare_operations! {
     18 => CreateDocument,
     20 => RenameDocument,

@@ -1,4 +1,4 @@
-//! An entry read back is the entry written, agrees with the generated types, and keeps its bytes from release to release.
+//! Tests that log entries round-trip, match the generated protobuf types, and keep the same encoding across releases.
 
 mod strategies;
 
@@ -26,7 +26,7 @@ proptest! {
         prop_assert_eq!(decode_batch(entry), Ok((Timestamp(time).into(), commands)));
     }
 
-    /// Both ways through the generated types: the schema file says what is written, and nothing else is.
+    /// Round-trips through the generated types, to check that the encoder writes exactly the fields of `log.proto`.
     #[test]
     fn an_entry_is_what_the_schema_file_says(time: u64, commands in commands()) {
         let entry = encode_batch(Timestamp(time), &commands);
@@ -113,7 +113,7 @@ const SEND_AND_ADVANCE: &str = concat!(
     "8a0103088004",                                   // advance
 );
 
-/// Bytes of logs that exist: they never change their meaning.
+/// Existing logs contain these bytes, so their meaning must never change.
 #[test]
 fn an_entry_keeps_its_bytes() {
     assert_eq!(hex(&encode_batch(TIME, &a_send_and_an_advance())), format!("0807{SEND_AND_ADVANCE}"));
@@ -129,7 +129,7 @@ fn an_entry_says_which_rules_it_is_applied_by() {
     }
 }
 
-/// What one session does twice, written once.
+/// Fields that a session repeats in two commands are encoded only once.
 #[test]
 fn a_repetition_keeps_its_bytes() {
     let push = |clock| Command {
@@ -303,7 +303,7 @@ fn stream_event_keeps_its_bytes() {
 
 #[test]
 fn clocks_that_are_not_whole_are_refused() {
-    // A push of document "a" with the packed list under this field.
+    // Builds and decodes a push to document "a" that has `list` as its packed field number `field`.
     let push_with = |field: u8, list: &[u8]| {
         let mut push = vec![0x1a, 0x01, b'a', 0x2a, 0x01, b'b', field << 3 | 2, list.len() as u8];
         push.extend_from_slice(list);
@@ -361,7 +361,7 @@ fn an_unknown_operation_or_field_is_refused_not_skipped() {
         entry.extend(command);
         decode_batch(entry.into())
     };
-    // Operations 6 and 2047, and an advance with a field 2.
+    // Unknown operations 6 and 2047, and an `Advance` with an unknown field 2.
     assert_eq!(command_with(&[0x32, 0x00]), Err(DecodeBatchError::UnknownField { message: "Command", field: 6 }));
     assert_eq!(
         command_with(&[0xfa, 0x7f, 0x00]),
@@ -371,7 +371,7 @@ fn an_unknown_operation_or_field_is_refused_not_skipped() {
         command_with(&[0x8a, 0x01, 0x02, 0x10, 0x01]),
         Err(DecodeBatchError::UnknownField { message: "AdvanceOperation", field: 2 })
     );
-    // A deletion of the queue "q" with a field 4, and with its name twice.
+    // A `DeleteQueue` for the queue "q" with an unknown field 4, and another with the queue name encoded twice.
     assert_eq!(
         command_with(&[0x8a, 0x02, 0x05, 0x1a, 0x01, b'q', 0x20, 0x01]),
         Err(DecodeBatchError::UnknownField { message: "DeleteQueueOperation", field: 4 })

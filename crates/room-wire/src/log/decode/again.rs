@@ -1,4 +1,4 @@
-//! Commands that repeat what one before them in the entry says.
+//! Decodes commands that reuse fields of an earlier command in the same log entry.
 
 use bytes::Bytes;
 use conclave_proto::wire::{Fields, Malformed};
@@ -9,7 +9,7 @@ use conclave_types::{Sequence, UpdateClocks};
 use super::documents::{added_clocks, required_clocks};
 use super::{Decoded, Decoder, unknown};
 
-/// Indices of the last commands of each kind that a later one may refer to.
+/// Index of the last command of each kind whose fields a later command may reuse.
 #[derive(Default)]
 pub(super) struct Before {
     frame: Option<usize>,

@@ -1,4 +1,4 @@
-//! Operations on documents and on the room's log.
+//! Decodes operations on documents and on the room's message log.
 
 use bytes::Bytes;
 use conclave_proto::wire::{Fields, Malformed, Value};

@@ -1,4 +1,4 @@
-//! Who proposed a command.
+//! Decodes the origin of a command: the host, a unary call or a session.
 
 use bytes::Bytes;
 use conclave_proto::wire::Fields;

@@ -1,4 +1,4 @@
-//! What queues do beside sending, leasing and acknowledging.
+//! Decodes item options and the queue operations other than send, lease and acknowledge.
 
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
@@ -8,7 +8,7 @@ use conclave_types::Timestamp;
 use super::{Decoded, Decoder, RoomFields, acked, u32_of, unknown};
 
 impl Decoder<'_> {
-    /// With the index of the item.
+    /// Decodes the options of one item, and returns them with the index of the item.
     pub(super) fn item_options(&self, body: &[u8]) -> Decoded<(u32, ItemOptions)> {
         let (mut index, mut options) = (0, ItemOptions::default());
         for field in Fields::of(body) {

@@ -1,11 +1,11 @@
-//! What a command has in common with those before it in its entry, so that it is not written again.
+//! Encodes a command without the fields that it shares with an earlier command in the same log entry.
 
 use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 
 use super::{added_bytes, bytes, clocks, element, nested, required_bytes, uint};
 
-/// The last of each kind that a later command may refer to.
+/// The last session frame, send and push, whose fields a later command may reuse.
 #[derive(Default)]
 pub(super) struct Before<'a> {
     frame: Option<&'a SessionFrame>,
@@ -25,7 +25,8 @@ impl<'a> Before<'a> {
         }
     }
 
-    /// Writes an origin as a step from the one before; says whether it can be.
+    /// Writes a session origin as a delta from the previous frame. Returns false, writing nothing, if that is not
+    /// possible.
     pub(super) fn origin_again(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
@@ -43,7 +44,8 @@ impl<'a> Before<'a> {
         is_step
     }
 
-    /// Writes an operation that repeats the one before of its kind; says whether it does.
+    /// Writes a short form of a send or push that has the same target and author as the previous one. Returns false,
+    /// writing nothing, for other operations.
     pub(super) fn operation_again(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (

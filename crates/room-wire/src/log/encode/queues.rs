@@ -1,4 +1,4 @@
-//! What queues do beside sending, leasing and acknowledging.
+//! Encodes item options and the queue operations other than send, lease and acknowledge.
 
 use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
 use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch};

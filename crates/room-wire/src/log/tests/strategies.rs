@@ -1,4 +1,4 @@
-//! Any command there can be.
+//! Proptest strategies that generate every kind of command.
 
 use std::collections::BTreeMap;
 
@@ -296,8 +296,8 @@ pub fn command() -> impl Strategy<Value = Command> {
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }
 
-/// Commands of which some have an origin or an operation of one before them, as those of one session do, or all of it but
-/// one field.
+/// Generates commands of which some repeat the origin or operation of an earlier command, exactly or with one field
+/// changed.
 pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     let any_before = any::<prop::sample::Index>;
     let repetition = (any_before(), any_before(), 0..300u64, -1..300i64, 0..16u8);
@@ -316,7 +316,8 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     })
 }
 
-/// Changes one field that a repetition must not differ in; most often none.
+/// Changes one of the fields that must be equal for the short encoding of a repeated command. Most values of `which`
+/// change nothing.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {
