@@ -1,4 +1,4 @@
-//! Claims: who calls, and what they may do. What is not granted is denied.
+//! Defines claims: the caller's identity and permissions. Anything that is not granted is denied.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,15 +10,15 @@ use conclave_types::{DocumentPath, ParticipantName, ProjectId, QueueName, RoomNa
 pub struct Claims {
     pub project: ProjectId,
     pub participant: ParticipantName,
-    /// What the participant is, unless it says otherwise when it attaches.
+    /// The participant's default role. The participant can declare another role when it attaches.
     pub role: Role,
     pub rooms: OpenRooms,
     pub rights: Rights,
-    /// The end of the participant's token.
+    /// Expiry time of the participant's token.
     pub expires: Timestamp,
 }
 
-/// What a participant is. Opens and closes nothing.
+/// The kind of participant. A role has no effect on permissions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Role {
     #[default]
@@ -27,22 +27,22 @@ pub enum Role {
     Tool,
 }
 
-/// Not one of the roles.
+/// Error for a string that is not a valid role name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("role must be user, agent or tool")]
 pub struct UnknownRole;
 
-/// Which rooms of the project the claims open.
+/// The rooms of the project that the claims give access to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenRooms {
     All,
     One(RoomName),
 }
 
-/// What the participant may do in the rooms that are open.
+/// The participant's permissions in the rooms that it can access.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// Everything below, whatever it says.
+    /// Grants every permission, regardless of the other fields.
     pub admin: bool,
     pub rooms: RoomRights,
     pub queues: QueueRights,
@@ -50,20 +50,20 @@ pub struct Rights {
     pub sync: SyncRights,
 }
 
-/// Nothing by default.
+/// Permissions on rooms. The default grants none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RoomRights {
     pub read: bool,
-    /// Create, update and delete.
+    /// Allows creating, updating and deleting rooms.
     pub write: bool,
     pub list: bool,
 }
 
-/// Nothing by default.
+/// Permissions on queues. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QueueRights {
     pub send: Queues,
-    /// Receive and acknowledge.
+    /// Queues whose items the participant may receive and acknowledge.
     pub receive: Queues,
     /// Read and list queues with their sizes.
     pub list: bool,
@@ -77,12 +77,12 @@ pub enum Queues {
     Only(BTreeSet<QueueName>),
 }
 
-/// Nothing by default.
+/// Permissions for messaging. The default grants none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MessagingRights {
-    /// Send to everybody, on either lane.
+    /// Allows sending durable and ephemeral messages to all participants.
     pub broadcast: bool,
-    /// See who is attached.
+    /// Allows listing the attached participants.
     pub list: bool,
     /// Send to named participants.
     pub send: bool,
@@ -90,13 +90,13 @@ pub struct MessagingRights {
     pub read: bool,
 }
 
-/// Which documents may be opened and edited. None by default.
+/// The documents that the participant may open and edit. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum SyncRights {
     #[default]
     None,
     All,
-    /// The first that matches decides; what none matches is denied.
+    /// The first matching pattern decides the access. A path that matches no pattern is denied.
     Paths(Vec<SyncPath>),
 }
 
@@ -106,8 +106,8 @@ pub struct SyncPath {
     pub read_only: bool,
 }
 
-/// Paths as a grant writes them: exact, or with `*` at the end for all that begin so. Compared as text: a pattern that is
-/// no canonical path matches nothing.
+/// A path pattern of a grant: an exact path, or a prefix followed by `*`. Patterns are compared as text, so a pattern
+/// that is not a canonical path matches nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PathPattern {
     Exact(String),
@@ -139,14 +139,14 @@ impl fmt::Display for Role {
 }
 
 impl Rights {
-    /// May do everything.
+    /// Returns rights that allow every operation.
     pub fn admin() -> Rights {
         Rights { admin: true, ..Rights::default() }
     }
 }
 
 impl Claims {
-    /// The claims are about this room, or about every room. Says nothing about what may be done in it.
+    /// True if the claims cover this room. Does not check the permissions within the room.
     pub fn open_room(&self, room: &RoomName) -> bool {
         match &self.rooms {
             OpenRooms::All => true,
@@ -164,7 +164,7 @@ impl Claims {
         self.rights.admin || self.rights.rooms.write
     }
 
-    /// Scope `rooms.list`. A participant of one room has no list of rooms.
+    /// True if scope `rooms.list` is granted. A token limited to one room may never list rooms.
     pub fn may_list_rooms(&self) -> bool {
         self.rooms == OpenRooms::All && (self.rights.admin || self.rights.rooms.list)
     }
@@ -219,13 +219,13 @@ impl Claims {
             }
     }
 
-    /// Scope `sync` for this path, and not read-only. Creating, renaming and deleting are edits.
+    /// True if scope `sync` grants write access to this path. Creating, renaming and deleting count as edits.
     pub fn may_edit(&self, path: &DocumentPath) -> bool {
         self.rights.admin || self.rights.sync.access(path) == Some(Access::Edit)
     }
 }
 
-/// What may be done with a document that may be opened.
+/// Level of access to a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
     Read,

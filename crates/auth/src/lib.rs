@@ -1,10 +1,10 @@
-//! Who may do what: participants' tokens, the claims that a gateway vouches for, and tokens that resume a session.
+//! Authentication and authorization: participant tokens, gateway-signed claims, and session resume tokens.
 //!
-//! Every check takes the time as an argument and reads no clock. This crate must not know where keys are kept (it asks
-//! through [`KeyLookup`]), what a request is, or any transport.
+//! Every check takes the time as an argument and reads no clock. This crate must not depend on key storage (it uses
+//! [`KeyLookup`]), request types or any transport.
 //!
-//! Start with [`claims`] (what all checks end in), then [`token`] (from participant to gateway), [`vouched`] (from
-//! gateway to host) and [`resume`].
+//! Start with [`claims`] (the result of authentication), then [`token`] (from participant to gateway), [`vouched`]
+//! (from gateway to host) and [`resume`].
 
 pub mod claims;
 pub mod resume;

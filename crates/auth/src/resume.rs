@@ -1,7 +1,8 @@
-//! Resume tokens: what a client shows to take up its session again, on any gateway.
+//! Signs and verifies resume tokens, which a client presents to resume its session on any gateway.
 //!
-//! Opaque to clients. A token counts only beside a valid participant token of the same participant, and only for the room
-//! it was made for; both comparisons are the host's. Being old is no fault: the session record decides.
+//! Resume tokens are opaque to clients. The host accepts one only together with a valid token of the same participant,
+//! and only for the room it was issued for. A resume token does not expire: the session record decides if the session
+//! can be resumed.
 
 use conclave_proto::status::ApiError;
 use conclave_types::{AttachmentNumber, ParticipantName, ProjectId, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
@@ -11,12 +12,12 @@ use crate::seal;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResumeToken {
     pub session: SessionId,
-    /// The attachment that the token was issued to; a newer one fences it off.
+    /// The attachment that the token was issued to. A newer attachment fences it off.
     pub attachment: AttachmentNumber,
     pub room: RoomUid,
     pub project: ProjectId,
     pub participant: ParticipantName,
-    /// On the shard's applied clock.
+    /// Issue time, according to the shard's applied clock.
     pub issued: Timestamp,
 }
 
@@ -34,7 +35,7 @@ impl From<ResumeTokenError> for ApiError {
 const LABEL: &[u8] = b"conclave resume token 1";
 
 impl ResumeToken {
-    /// The bytes for the client.
+    /// Serializes and signs the token for the client.
     pub fn sign(&self, secret: &[u8; 32]) -> Vec<u8> {
         let mut body = Vec::with_capacity(128);
         body.extend_from_slice(&self.session.0);
@@ -49,7 +50,7 @@ impl ResumeToken {
         seal::seal(secret, LABEL, body)
     }
 
-    /// The token in a client's bytes.
+    /// Verifies the signature and decodes the token.
     pub fn verify(secret: &[u8; 32], signed: &[u8]) -> Result<ResumeToken, ResumeTokenError> {
         let body = seal::open(secret, LABEL, signed).ok_or(ResumeTokenError)?;
         read(body).ok_or(ResumeTokenError)

@@ -1,9 +1,8 @@
-//! The `api` grant of a token as JSON, as MeshAgent's tokens carry it, and beside it our section `rooms` and our right
-//! `messaging.read`.
+//! Converts between rights and the JSON of a token's `api` grant. The format is MeshAgent's, extended with the section
+//! `rooms` and the right `messaging.read`.
 //!
-//! A section that is absent is denied; inside one that is present a list of names or paths that is absent or null means
-//! all.
-//! Sections of features that this version does not have are passed over.
+//! An absent section denies access. Within a section, an absent or null list of names or paths means "all". Sections
+//! for features that this version does not have are ignored.
 
 use std::collections::BTreeSet;
 
@@ -79,7 +78,8 @@ fn granted() -> bool {
 }
 
 impl ApiScope {
-    /// None when a queue's name is not one: such a token was made wrongly, and guessing would widen or narrow it.
+    /// Returns the granted rights, or `None` if a queue name is invalid. Guessing the name could grant too much or too
+    /// little.
     pub(crate) fn rights(&self) -> Option<Rights> {
         let rooms = self.rooms.as_ref().map(|section| RoomRights {
             read: section.read,

@@ -1,20 +1,21 @@
-//! Bytes under the cluster secret: readable by anybody, made only by nodes of the cluster.
+//! Signs bytes with the cluster secret. The bytes are not encrypted, but only cluster nodes can sign them.
 //!
-//! HMAC-SHA256 over a label and the body. The label keeps one kind of sealed bytes from passing as another.
+//! The tag is HMAC-SHA256 over a label and the body. The label prevents one kind of signed data from being accepted as
+//! another kind.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 const TAG_BYTES: usize = 32;
 
-/// The body, followed by its tag.
+/// Returns the body followed by its HMAC tag.
 pub(crate) fn seal(secret: &[u8; 32], label: &'static [u8], mut body: Vec<u8>) -> Vec<u8> {
     let tag = mac(secret, label, &body).finalize().into_bytes();
     body.extend_from_slice(&tag);
     body
 }
 
-/// The body, if the tag is right. Compares in constant time.
+/// Returns the body if its HMAC tag is valid. Compares in constant time.
 pub(crate) fn open<'a>(secret: &[u8; 32], label: &'static [u8], sealed: &'a [u8]) -> Option<&'a [u8]> {
     let (body, tag) = sealed.split_at_checked(sealed.len().checked_sub(TAG_BYTES)?)?;
     mac(secret, label, body).verify_slice(tag).ok()?;
@@ -23,7 +24,7 @@ pub(crate) fn open<'a>(secret: &[u8; 32], label: &'static [u8], sealed: &'a [u8]
 
 fn mac(secret: &[u8; 32], label: &'static [u8], body: &[u8]) -> Hmac<Sha256> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes a key of any length");
-    // The length first, so that no label and body run together into another pair.
+    // Hash the label's length first, so that different (label, body) pairs never give the same input.
     mac.update(&(label.len() as u64).to_be_bytes());
     mac.update(label);
     mac.update(body);

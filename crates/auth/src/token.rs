@@ -1,8 +1,10 @@
-//! Participants' tokens: JWT signed with HS256 by a key of the project.
+//! Creates and verifies participant tokens: JWTs signed with HS256 by a project key.
 //!
-//! The claims are MeshAgent's: `name` (who acts), `sub` (project), `kid` (key), `grants`, `version`; `exp` is required
-//! here. A `room` grant opens that one room, without one every room of the project is open. A `role` grant says what the
-//! participant is, without one it is a user. The `api` grant says what may be done; without one nothing may.
+//! The claims follow MeshAgent's format: `name` (participant), `sub` (project), `kid` (key), `grants`, `version`.
+//! Conclave also requires `exp`. The grants are:
+//! - `room`: limits the token to one room. Without it, the token covers every room of the project.
+//! - `role`: sets the participant's role. The default is user.
+//! - `api`: lists the permissions. Without it, the token has no permissions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,11 +19,11 @@ use serde_json::Value;
 use crate::claims::{Claims, OpenRooms, Rights, Role};
 use crate::scope::ApiScope;
 
-/// Most bytes of a token: it comes with every call, so a header's worth.
+/// Maximum token size. The token is sent with every call, so it must fit in a header.
 pub const MAX_TOKEN_BYTES: usize = 8 << 10;
 
 const MS_PER_SECOND: u64 = 1_000;
-/// How early a token may come: the clock of the server that signed it may be ahead.
+/// Leeway for the `nbf` (not before) claim, because the issuer's clock may be ahead.
 const NOT_BEFORE_LEEWAY_MS: u64 = 60_000;
 
 /// A key that signs tokens of one project.
@@ -39,7 +41,7 @@ impl fmt::Debug for TokenKey {
     }
 }
 
-/// Where keys are found by their id.
+/// Looks up signing keys by id.
 pub trait KeyLookup {
     fn key(&self, kid: &str) -> Option<TokenKey>;
 
@@ -50,7 +52,7 @@ pub trait KeyLookup {
     }
 }
 
-/// What a token should say.
+/// The contents of a token to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenSpec {
     pub participant: ParticipantName,
@@ -61,15 +63,15 @@ pub struct TokenSpec {
     pub lifetime: Duration,
 }
 
-/// Why a token does not count.
+/// The reason why a token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("no token")]
     Missing,
-    /// Not a token, not signed by a key that is known, or it says what no token may say.
+    /// The token is malformed, is not signed by a known key, or has invalid claims.
     #[error("the token is not one of this cluster")]
     Invalid,
-    /// Genuine, but past its end.
+    /// The signature is valid, but the token has expired.
     #[error("the token has expired")]
     Expired,
 }
@@ -109,7 +111,7 @@ pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
     jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&key.secret)).expect("HS256 signs with any secret")
 }
 
-/// Checks a token; empty counts as missing. `now` is the wall clock.
+/// Verifies a token and returns its claims. An empty string counts as a missing token. `now` is the wall clock.
 pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Claims, TokenError> {
     if token.is_empty() {
         return Err(TokenError::Missing);
@@ -121,14 +123,15 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     let secret = DecodingKey::from_secret(&key.secret);
     let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
         .map_err(|_| TokenError::Invalid)?;
-    // A header that demands what we do not know must be refused (RFC 7515, 4.1.11).
+    // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
     if token.header.crit.is_some() || token.claims.sub != key.project.as_str() {
         return Err(TokenError::Invalid);
     }
     token.claims.checked(key.project, now)
 }
 
-/// Signature, algorithm and audience only: the library would read the wall clock for the rest.
+/// Configures the JWT library to check only signature, algorithm and audience. Its time checks would read the wall
+/// clock.
 fn validation(audience: Option<&str>) -> Validation {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_exp = false;
@@ -140,7 +143,7 @@ fn validation(audience: Option<&str>) -> Validation {
     validation
 }
 
-/// Which key the token names: in its header, or in its claims as MeshAgent writes it.
+/// Returns the key id from the token's header, or from its claims, where MeshAgent puts it.
 fn key_id(token: &str) -> Result<String, TokenError> {
     let header = jsonwebtoken::decode_header(token).map_err(|_| TokenError::Invalid)?;
     if header.alg != Algorithm::HS256 {
@@ -176,15 +179,15 @@ struct TokenClaims {
     nbf: Option<NumericDate>,
 }
 
-/// A time as RFC 7519 writes it: seconds since the Unix epoch, which may have a fraction. Ours are whole, because gateways
-/// of version 0.1.0 refuse fractions.
+/// An RFC 7519 time: seconds since the Unix epoch, possibly fractional. Conclave writes whole seconds, because gateways
+/// of version 0.1.0 reject fractions.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(from = "f64")]
 struct NumericDate(Timestamp);
 
 impl From<f64> for NumericDate {
     fn from(seconds: f64) -> Self {
-        // The cast turns a number that is out of range into the nearest time.
+        // The cast saturates if the number is out of range.
         NumericDate(Timestamp((seconds * MS_PER_SECOND as f64) as u64))
     }
 }
@@ -221,7 +224,7 @@ impl TokenClaims {
         })
     }
 
-    /// The one grant of this name. Two would have to be added up, and no token has that.
+    /// Returns the grant with this name, if any. A token with two grants of the same name is invalid.
     fn only(&self, name: &str) -> Result<Option<&Grant>, TokenError> {
         let mut named = self.grants.iter().filter(|grant| grant.name == name);
         match (named.next(), named.next()) {

@@ -1,8 +1,8 @@
-//! Claims on their way from a gateway to a host.
+//! Signs and verifies the claims that a gateway forwards to a host.
 //!
-//! The gateway has verified the participant's token; the host trusts the gateway's signature and nothing else. Signed
-//! claims travel with every call and open every stream, in the metadata [`CLAIMS_HEADER`], and soon run out, so a copy
-//! found in a log is worth nothing.
+//! The gateway verifies the participant's token; the host trusts only the gateway's signature. Every call and stream
+//! carries the signed claims in the metadata [`CLAIMS_HEADER`]. They expire quickly, so a copy leaked to a log is
+//! useless.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
@@ -18,17 +18,18 @@ use crate::seal;
 
 /// Metadata key of the signed claims. Binary metadata: gRPC libraries carry it in base64.
 pub const CLAIMS_HEADER: &str = "conclave-claims-bin";
-/// How far the moments of signing and of checking may lie apart, either way: travel, waiting and skew of the clocks.
+/// Maximum difference between signing time and verification time, in either direction. Covers transit, queueing and
+/// clock skew.
 pub const MAX_AGE_MS: u64 = 60_000;
 
 const LABEL: &[u8] = b"conclave claims 1";
 
-/// Why claims do not count.
+/// The reason why signed claims were rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ClaimsError {
     #[error("the claims are not signed by a gateway of this cluster")]
     Forged,
-    /// Genuine, but signed too long ago (or ahead of this clock), or the participant's token has ended.
+    /// The signature is valid, but the signing time is too far from now, or the participant's token has expired.
     #[error("the claims have expired")]
     Expired,
 }
@@ -42,24 +43,24 @@ impl From<ClaimsError> for ApiError {
     }
 }
 
-/// The bytes of the metadata entry.
+/// Signs the claims and returns the value for the gRPC metadata entry.
 pub fn sign_claims(secret: &[u8; 32], claims: &Claims, now: Timestamp) -> Vec<u8> {
     seal::seal(secret, LABEL, to_wire(claims, now).encode_to_vec())
 }
 
-/// The same as the text of an HTTP header, for a caller that writes headers itself.
+/// Returns the signed claims in base64, for a caller that writes HTTP headers itself.
 pub fn claims_header_value(secret: &[u8; 32], claims: &Claims, now: Timestamp) -> String {
     BASE64_STANDARD_NO_PAD.encode(sign_claims(secret, claims, now))
 }
 
-/// The claims in the bytes of the metadata entry.
+/// Verifies the value of the gRPC metadata entry and returns its claims.
 pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result<Claims, ClaimsError> {
     let body = seal::open(secret, LABEL, signed).ok_or(ClaimsError::Forged)?;
     let message = wire::Claims::decode(body).map_err(|_| ClaimsError::Forged)?;
     if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS || now.0 >= message.expires_ms {
         return Err(ClaimsError::Expired);
     }
-    // Signed, so written by a gateway: what cannot be read was written by another version, and is not trusted either.
+    // The signature is valid, so unparsable claims come from a gateway of another version. Reject them too.
     from_wire(message).ok_or(ClaimsError::Forged)
 }
 

@@ -1,4 +1,4 @@
-//! A token opens what it says, and nothing that was not signed for it opens anything.
+//! Tests that a token grants exactly its claims, and that forged or malformed tokens are rejected.
 
 use std::collections::BTreeMap;
 
@@ -123,13 +123,13 @@ fn an_end_is_required_and_a_beginning_respected() {
     let early = hs256(&early);
     assert_eq!(verify(&early, &keys(), NOW), Err(TokenError::Invalid));
     assert!(verify(&early, &keys(), NOW.plus_ms(1_000)).is_ok(), "a minute of leeway");
-    // An end past all representable time is no end that overflows.
+    // An `exp` beyond the representable range must not overflow.
     assert!(verify(&hs256(&changed("exp", json!(u64::MAX))), &keys(), NOW).is_ok());
 }
 
 #[test]
 fn times_may_have_a_fraction() {
-    // As Python's `time.time() + 60` writes it.
+    // Python's `time.time() + 60` produces a fractional value like this.
     let mut claims = changed("exp", json!(1_700_000_060.25));
     claims["nbf"] = json!(1_699_999_999.75);
     let token = hs256(&claims);
@@ -147,7 +147,7 @@ fn a_version_of_any_kind_is_accepted() {
     }
 }
 
-/// The same keys in a cluster that has a name.
+/// A key lookup with the same keys and a configured audience.
 struct NamedCluster;
 
 impl KeyLookup for NamedCluster {
@@ -206,7 +206,7 @@ fn another_projects_key_does_not_sign_for_this_one() {
     let mut claims = plain_claims();
     claims.as_object_mut().expect("an object").remove("kid");
     assert_eq!(verify(&sign(&other, &claims, &[2; 32]), &keys(), NOW), Err(TokenError::Invalid));
-    // Header and claims name different keys, and the header's would be right.
+    // The header and the claims name different keys. The header's key matches the signature.
     let header = Header { kid: Some("first".into()), ..Header::new(Algorithm::HS256) };
     let token = sign(&header, &changed("kid", json!("other")), &[1; 32]);
     assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid));
