@@ -1,7 +1,7 @@
-//! Prints what the operations on documents cost here.
+//! Measures and prints the duration of document operations on this machine.
 //!
-//! `cargo run --release -p conclave-document --example cost`. With a folder of editing traces in `CONCLAVE_TRACES` it
-//! replays one as well.
+//! Run `cargo run --release -p conclave-document --example cost`. If `CONCLAVE_TRACES` names a folder of editing
+//! traces, the example also replays one trace.
 #![expect(clippy::print_stdout, reason = "printing is what it is for")]
 
 use std::error::Error;
@@ -48,7 +48,7 @@ fn compaction(tail: &[Bytes]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Edits all over a text, which leave many blocks.
+/// Measures edits at scattered positions of a text, which create many Yjs blocks.
 fn scattered(edits: u32) -> Result<(), Box<dyn Error>> {
     let mut replica = Replica::new(YjsClient(77));
     let mut tail = Vec::new();

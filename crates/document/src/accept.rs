@@ -1,16 +1,16 @@
-//! Takes of an update all that a document can hold, and says what it leaves out.
+//! Accepts the storable parts of an update and reports the parts that were left out.
 //!
-//! An editor sends all that the room lacks in one update, and whatever it writes later builds on it. Refusing the whole
-//! for one picture that is too large would refuse the editor's work for good. So each part is judged by itself:
+//! An editor sends everything the room lacks in one update, and its later edits depend on that update. Rejecting the
+//! whole update for one oversized picture would block the editor permanently, so each part is checked separately:
 //!
-//! | part | what becomes of it |
+//! | part | result |
 //! |---|---|
-//! | larger than an update may be, or of a kind that is not stored | a deleted element takes its place; [`Accepted::left_out`] names it |
-//! | behind a hole, or built on what is | waits; [`Accepted::missing`] says for what |
+//! | too large for an update, or of an unsupported kind | replaced by a deleted element and listed in [`Accepted::left_out`] |
+//! | after a clock gap, or dependent on such a part | not applied yet; [`Accepted::missing`] lists the clocks it needs |
 //! | everything else | kept, in updates that can be pushed one after the other |
 //!
-//! The deleted element keeps the clocks of what was left out, so all that builds on it can be applied. Once the writer has
-//! applied [`Accepted::repair`], its document shows what the room holds.
+//! The deleted element keeps the clocks of the omitted content, so dependent edits can still be applied. Once the
+//! writer has applied [`Accepted::repair`], its document matches the room's.
 
 mod foundations;
 mod left_out;
@@ -29,32 +29,32 @@ use foundations::Founded;
 use left_out::Finder;
 pub use left_out::LeftOut;
 
-/// What becomes of an update.
+/// The result of [`accept`] for one update.
 #[derive(Debug, Default)]
 pub struct Accepted {
-    /// Updates to push, in order. None builds on a later one.
+    /// Updates to push, in order. No update depends on a later update.
     pub parts: Vec<Bytes>,
-    /// What may not be stored, whatever else is there.
+    /// Elements that can never be stored, regardless of the document's state.
     pub left_out: Vec<LeftOut>,
-    /// The update that makes the writer's document equal to the room's: it deletes what was left out.
+    /// An update that deletes the omitted elements, so that the writer's document matches the room's.
     pub repair: Option<Bytes>,
-    /// The clocks that the document must have before the rest of the update can be applied, one a client. Empty if the
-    /// update has no rest.
+    /// The clocks, one per client, that the document needs before the rest of the update can be applied. Empty if
+    /// nothing remains to be applied.
     pub missing: Vec<RequiredClock>,
 }
 
-/// Judges an update of any size up to a whole document's.
+/// Splits an update, which may be as large as a whole document, into storable parts and omitted elements.
 ///
-/// `known` are the clocks of the document that the update is for, or a part of them: an update that holds all that its
-/// writer has is cut where it lacks something. Without them the document is taken to have all that the update builds on.
-/// No part has more than `max_bytes`, or than an update may have.
+/// `known` is the target document's state vector, or a subset of it. The update is cut where it depends on clocks that
+/// are missing. If `known` is `None`, the document is assumed to have all dependencies. No part exceeds `max_bytes` or
+/// the maximum update size.
 ///
-/// Takes time nearly linear in the update. Blocks are copied as they are.
+/// Takes time nearly linear in the update's size. Blocks are copied unchanged.
 ///
 /// # Errors
 ///
-/// Those of [`admit`](crate::admit) if the update cannot be read or its blocks build on each other in a circle, and those
-/// of [`split`](crate::split()) for a message that is larger or has more elements than a message may.
+/// Returns the errors of [`admit`](crate::admit) if the update is malformed or its blocks have cyclic dependencies, and
+/// the errors of [`split`](crate::split()) if it exceeds the size or element limit of a message.
 pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Result<Accepted, UpdateError> {
     let largest = max_bytes.min(MAX_UPDATE_BYTES);
     let sizes = Sizes { usual: largest.min(UPDATE_PART_BYTES), largest };
@@ -79,7 +79,8 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
         let mut deletion = vec![0];
         write_deletions(clocks().collect(), &mut deletion);
         repair = Some(Bytes::from(deletion));
-        // Said in the parts too: other editors may have got what was left out from the writer itself.
+        // Add the deletions to the parts too: other editors may have received the omitted elements directly from the
+        // writer.
         deleted.extend(clocks());
         deleted = joined(deleted);
     }
@@ -87,7 +88,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
     Ok(Accepted { parts: parts.finish(), left_out, repair, missing })
 }
 
-/// Leaves out what the update nests deeper than a document is read.
+/// Removes the types that the update nests deeper than the nesting limit.
 fn shallow(
     update: Bytes,
     finder: &mut Finder<'_>,

@@ -1,11 +1,11 @@
-//! What an update must be to be stored and relayed, and the clocks that it adds and builds on.
+//! Validates an update before it is stored and relayed, and extracts the clocks that it adds and requires.
 //!
-//! [`validate`] knows nothing of the document: it reads the bytes alone, takes time linear in them, and neither recurses
-//! nor reserves memory by a number that a client wrote. Together with `UpdateClocks::fit` it upholds what the rest of this
-//! crate stands on: a stored history has no holes, and yrs never sets a part of it aside as pending.
+//! [`validate`] reads only the update's bytes, not the document. It takes linear time, does not recurse, and never
+//! allocates based on a client-supplied count. Together with `UpdateClocks::fit` it upholds this crate's main
+//! invariant: a stored history has no clock gaps, so yrs never keeps part of it as pending.
 //!
-//! What it cannot know without the document is in which type an element is: whether a parent is a type at all, and whether
-//! two neighbours are in the same. Whoever loads the document does ([`places`](crate::places)).
+//! Two checks need the document: that an element's parent is a shared type, and that its two neighbours have the same
+//! parent. These checks run when the document is loaded ([`places`](crate::places)).
 
 mod causality;
 mod rehearsal;
@@ -19,7 +19,7 @@ use crate::places::{MAX_NESTED_TYPES, Places};
 use crate::structure::{self, Block, Bounds, Content, Id, Place, Visitor};
 use causality::{Link, Step};
 
-/// Why bytes are no update that may be stored: an error of the client, never to be tried again.
+/// The reason why an update is invalid. Always a client error, so retrying does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpdateError {
     #[error("update has {bytes} bytes, more than {limit}")]
@@ -66,19 +66,19 @@ pub enum UpdateError {
     Inapplicable(String),
 }
 
-/// Checks an update's bytes and yields the clocks that it adds and builds on. yrs takes no part in it.
+/// Validates an update without using yrs, and returns the clocks that it adds and requires.
 pub fn validate(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(update, Bounds::UPDATE).map(|survey| survey.clocks)
 }
 
-/// The clocks of a piece of a stored document, which may have more bytes and clients than one update.
+/// Returns the clocks of a stored base or update. Allows more bytes and clients than a single update may have.
 pub fn clocks_of(piece: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(piece, Bounds::DOCUMENT).map(|survey| survey.clocks)
 }
 
-/// [`validate`], and then has yrs read the bytes, and apply them if they are few.
+/// Runs [`validate`], then decodes the update with yrs and, if it is small, applies it as a trial.
 ///
-/// For a typing update of 20 bytes: 0.12 us to validate, 3 us in all.
+/// For a 20-byte keystroke update, validation takes 0.12 us and the whole call 3 us.
 pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     let survey = survey_nesting(update, Bounds::UPDATE)?;
     let decoded = guard::catch(|| Update::decode_v1(update));
@@ -88,24 +88,25 @@ pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     Ok(survey.clocks)
 }
 
-/// What one reading of a piece tells.
+/// Facts collected in one pass over an encoded update.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     pub clocks: UpdateClocks,
-    /// Nested types it inserts: a bound of how deep it nests them.
+    /// Number of nested types that the update inserts: an upper bound on their nesting depth.
     pub types: usize,
-    /// What it deletes by range, client by client.
+    /// The update's delete set: deleted clock ranges, grouped by client.
     pub deleted: Vec<AddedClocks>,
     pub subdocuments: usize,
-    /// Some element is a type, in a nested type, under a key or collected. Else all are in lists of root types.
+    /// True if any element is a type, is inside a nested type, has a map key or is garbage-collected. If false, all
+    /// elements are list items of root types.
     pub is_structured: bool,
-    /// What it adds in an order in which it can be applied, if it is of several clients.
+    /// The added clock ranges in causal order. Set only if the update has blocks of several clients.
     pub steps: Vec<AddedClocks>,
-    /// Elements that others are inside of.
+    /// Elements that are the parent of another element.
     parents: Vec<Id>,
 }
 
-/// [`survey`], and then how deep the piece nests types if it has many.
+/// Runs [`survey`], and also checks the nesting depth if the update inserts many types.
 pub(crate) fn survey_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
     let survey = survey(piece, bounds)?;
     if survey.types > MAX_NESTED_TYPES {
@@ -125,7 +126,7 @@ pub(crate) fn survey(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError
 }
 
 impl Survey {
-    /// Clients that the piece names.
+    /// Returns the number of clients that the update refers to.
     pub fn clients(&self) -> usize {
         self.clocks.added.len() + self.clocks.required.len()
     }
@@ -134,7 +135,7 @@ impl Survey {
 #[derive(Default)]
 struct Surveyor {
     survey: Survey,
-    /// What it builds on of other clients.
+    /// The update's dependencies on other clients' elements.
     links: Vec<Link>,
     deleted_clients: Vec<YjsClient>,
 }
@@ -175,7 +176,8 @@ impl Visitor for Surveyor {
 impl Surveyor {
     fn finish(self, bounds: Bounds) -> Result<Survey, UpdateError> {
         let Self { mut survey, links, mut deleted_clients } = self;
-        // yrs would keep the last of a client's sections, Yjs all.
+        // Reject a client that appears twice in the delete set: yrs would keep only its last section, while Yjs keeps
+        // all.
         deleted_clients.sort_unstable();
         if let Some(pair) = deleted_clients.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(UpdateError::RepeatedClient { client: pair[0] });
@@ -186,7 +188,7 @@ impl Surveyor {
         if let Some(pair) = clocks.added.windows(2).find(|pair| pair[0].client == pair[1].client) {
             return Err(UpdateError::RepeatedClient { client: pair[0].client });
         }
-        // One client alone builds on what it knows already, or on itself.
+        // The blocks of a single client are already in causal order.
         if sections.len() > 1 {
             let steps = causality::order(&sections, &links)?;
             survey.steps = steps
@@ -201,7 +203,7 @@ impl Surveyor {
     }
 }
 
-/// The clocks that must be there already, one a client, by client.
+/// Returns the clocks that the document must already have: one per client, sorted by client.
 fn required(added: &[AddedClocks], links: &[Link], deleted: &[AddedClocks]) -> Vec<RequiredClock> {
     let linked = links.iter().map(|link| RequiredClock { client: link.on.client, clock: link.on.clock + 1 });
     let named = deleted.iter().map(|range| RequiredClock { client: range.client, clock: range.to });

@@ -1,8 +1,7 @@
-//! Changes by programs that have no CRDT: texts edited at positions, documents patched as JSON.
+//! Turns positional text edits and JSON patches into Yjs updates, for clients that have no CRDT library.
 //!
-//! The document is loaded, changed in one transaction, and what that transaction did is the update. Changes are as small
-//! as their meaning allows: replacing a text by one that differs in a word changes the word, so that what others type
-//! elsewhere in it stays.
+//! The document is loaded and changed in one transaction, which is then encoded as the update. Changes are minimal: if
+//! a replacement text differs in one word, only that word changes, so concurrent edits elsewhere in the text survive.
 
 mod patch;
 mod shape;
@@ -18,14 +17,15 @@ use crate::load::{DocumentError, Pieces, transact};
 pub use patch::{MAX_PATCH_OPERATIONS, Patch};
 pub use text::TextEdit;
 
-/// Most bytes that the operations of one change pass on the way to their places, each taken to read the whole document:
-/// a thousand operations on 2 MiB, 64 on a document as large as there may be. That takes about as long as to load it.
+/// Maximum number of bytes that one change may scan, assuming that each operation scans the whole document. This allows
+/// about 1,000 operations on 2 MiB, or 64 on a document of maximum size, and takes about as long as loading that
+/// document.
 const MAX_PASSED_BYTES: usize = 2 << 30;
 
-/// What to change.
+/// A requested change to a document.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// Edits of the text of this root type, one after the other.
+    /// Sequential edits to the text in the root type `root`.
     Text {
         root: String,
         edits: Vec<TextEdit>,
@@ -34,7 +34,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Refuses more operations than a document of so many bytes may be changed by at once.
+    /// Rejects the change if it has too many operations for a document of `bytes` bytes.
     fn allow(&self, bytes: usize) -> Result<(), ChangeError> {
         let (field, operations) = match self {
             Self::Text { edits, .. } => ("edits", edits.len()),
@@ -51,13 +51,13 @@ impl Change {
     }
 }
 
-/// Why nothing was changed.
+/// The reason why a change was rejected. The document is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// Which part of the request is wrong, and how.
+    /// The request field `field` violates `rule`.
     #[error("{field}: {rule}")]
     Invalid { field: String, rule: String },
-    /// A `test` of a patch found something else.
+    /// The patch's `test` operation at this index found a different value.
     #[error("operations[{0}]: the test failed")]
     TestFailed(usize),
     #[error("the change of {bytes} bytes is over the limit of {limit} bytes", limit = MAX_UPDATE_BYTES)]
@@ -78,8 +78,8 @@ impl ChangeError {
     }
 }
 
-/// The update that makes this change of a document, on behalf of a client that nobody else edits as. None if the document
-/// is so already.
+/// Returns the update that applies `change` to the document, or `None` if nothing changes. No other writer may use the
+/// Yjs client id `client`.
 pub fn change(
     base: Option<&[u8]>,
     tail: &[Bytes],

@@ -1,9 +1,9 @@
-//! Makes one base of a document's base and tail.
+//! Document compaction: merges a document's base and its tail of updates into a new base.
 //!
-//! What was deleted is collected, as Yjs does by default: only its clocks stay. Replicas may do it at different times,
-//! because a collected element still takes part in ordering what is beside it, and what is inserted into a collected type
-//! is collected in turn, as it would have been deleted there. State vector and deleted clocks stay the same, and those are
-//! compared; the bytes may differ. A result is only given once it was read back and found equal.
+//! Deleted content is garbage-collected, as Yjs does by default, and only its clocks remain. Replicas may compact at
+//! different times: a collected element still orders its neighbours, and content inserted into a collected type is
+//! collected too, just as it would have been deleted. The bytes may differ between replicas, but the state vector and
+//! delete set do not. The new base is returned only after it has been reloaded and both were verified.
 
 use bytes::Bytes;
 use conclave_types::{AddedClocks, Clocks, YjsClient};
@@ -14,7 +14,7 @@ use crate::admission::UpdateError;
 use crate::guard::Panicked;
 use crate::load::{DocumentError, Loaded, Pieces};
 
-/// Why the old base and tail must stay.
+/// The reason why compaction failed. The old base and tail must be kept.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompactionError {
     #[error(transparent)]
@@ -35,7 +35,7 @@ impl From<Panicked> for CompactionError {
     }
 }
 
-/// One update that holds what base and tail hold; `clocks` are the document's, as its updates were counted.
+/// Merges base and tail into one update. `clocks` is the state vector that the result must have.
 pub fn compact(base: Option<&[u8]>, tail: &[Bytes], clocks: &Clocks) -> Result<Bytes, CompactionError> {
     let pieces = Pieces::read(base, tail)?;
     let before = pieces.load(|txn| txn.gc(None))?;
@@ -55,7 +55,7 @@ pub fn compact(base: Option<&[u8]>, tail: &[Bytes], clocks: &Clocks) -> Result<B
     Ok(Bytes::from(compacted))
 }
 
-/// Reads the result as whoever loads it next will.
+/// Reloads the compacted document and checks its state vector and delete set.
 fn verify(compacted: &[u8], clocks: &Clocks, deleted: &IdSet) -> Result<(), CompactionError> {
     let pieces = Pieces::read(Some(compacted), &[]).map_err(|error| match error {
         DocumentError::Invalid(error) => CompactionError::Invalid(error),

@@ -1,6 +1,6 @@
-//! What changed between two states of a document, for people and programs that do not speak Yjs.
+//! Computes the difference between two states of a document, in a form that does not require Yjs.
 //!
-//! Texts are compared piece by piece, everything else as the JSON that [`crate::view`] makes of it.
+//! Texts are compared as character ranges. Everything else is compared as the JSON that [`crate::view`] produces.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,19 +11,19 @@ use crate::load::DocumentError;
 use crate::restore::State;
 use crate::view::to_json;
 
-/// What makes one state into the other.
+/// The changes that turn the older state into the newer state.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Comparison {
-    /// Root types that are texts, or XML in its string form, and differ.
+    /// Changes to the root types that are texts, or XML in its string form.
     pub texts: Vec<(String, Vec<TextChange>)>,
-    /// Operations of a JSON Patch for all others.
+    /// JSON Patch operations for all other root types.
     pub patch: Vec<Value>,
 }
 
-/// A piece of a text that another took the place of.
+/// A replaced range of a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TextChange {
-    /// In the newer text, in UTF-16 units.
+    /// Position in the newer text, in UTF-16 code units.
     pub at: u32,
     pub deleted: String,
     pub inserted: String,
@@ -49,7 +49,7 @@ pub fn compare(from: State<'_>, to: State<'_>) -> Result<Comparison, DocumentErr
     Ok(comparison)
 }
 
-/// Root types that hold something. One that does not is of no kind yet.
+/// Returns the non-empty root types as JSON. An empty root type has no known kind.
 fn roots(state: State<'_>) -> Result<Map<String, Value>, DocumentError> {
     let Value::Object(mut roots) = to_json(state.base, state.tail)? else { return Ok(Map::new()) };
     roots.retain(|_, value| match value {
@@ -73,7 +73,7 @@ fn text_changes(old: &str, new: &str) -> Vec<TextChange> {
     text_hunks(&numbers(&old), &numbers(&new), Vec::new()).into_iter().map(change).collect()
 }
 
-/// Values are as deep as a document may be, so this may call itself.
+/// Appends the operations that turn `old` into `new`. The document nesting limit bounds the recursion.
 fn change(path: &str, old: &Value, new: &Value, patch: &mut Vec<Value>) {
     match (old, new) {
         _ if old == new => {}
@@ -94,7 +94,7 @@ fn change(path: &str, old: &Value, new: &Value, patch: &mut Vec<Value>) {
     }
 }
 
-/// From the end, so that indices before are still those of the old array.
+/// Appends the operations for an array back to front, so that earlier indexes of the old array stay valid.
 fn change_array(path: &str, old: &[Value], new: &[Value], patch: &mut Vec<Value>) {
     let mut names: HashMap<String, u32> = HashMap::new();
     let mut named = |values: &[Value]| -> Vec<u32> {
@@ -119,7 +119,7 @@ fn change_array(path: &str, old: &[Value], new: &[Value], patch: &mut Vec<Value>
     }
 }
 
-/// A key as a JSON pointer has it.
+/// Escapes a key for use in a JSON Pointer.
 fn token(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }

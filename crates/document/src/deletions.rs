@@ -1,8 +1,8 @@
-//! What the deletions of an editor's answer say, and what they save.
+//! Uses the delete set of an editor's sync reply to skip or shrink the reply.
 //!
-//! Yjs answers a state vector with all deletions of its document, since no clock tells which are new. Who has just been
-//! sent a document and answers with deletions alone has mostly nothing to say. And what was deleted it sends as a whole
-//! for as long as its user may undo or redo: a paste that was taken back as well.
+//! Yjs answers a state vector with its whole delete set, because clocks do not show which deletions are new. A reply
+//! that has only deletions, from a client that just received the document, is therefore usually redundant. Yjs also
+//! sends deleted content in full while the user can still undo or redo it, for example an undone paste.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +21,7 @@ pub struct Deletions {
     has_blocks: bool,
 }
 
-/// Whether these updates, which make a document or a part of one, have all that `answer` says: it inserts nothing, and
-/// what it deletes is deleted.
+/// True if `answer` adds nothing to `updates`: it has no insertions, and `updates` already contain all its deletions.
 pub fn have_all_of<'a>(updates: impl IntoIterator<Item = &'a [u8]>, answer: &[u8]) -> Result<bool, UpdateError> {
     let mut said = Deletions::default();
     walk(answer, Bounds::MESSAGE, &mut said)?;
@@ -35,8 +34,8 @@ pub fn have_all_of<'a>(updates: impl IntoIterator<Item = &'a [u8]>, answer: &[u8
     Ok(said.ranges.iter().all(|(client, ranges)| known.hold(*client, ranges)))
 }
 
-/// The same update with what it inserts and deletes collected, as compaction would. As it came if there is nothing to
-/// collect, or if it cannot be read.
+/// Garbage-collects content that the update both inserts and deletes, as compaction would. Returns the update unchanged
+/// if there is no such content or the update is malformed.
 pub fn collect(update: &Bytes) -> Bytes {
     let mut deletions = Deletions::default();
     if walk(update, Bounds::MESSAGE, &mut deletions).is_err() || !deletions.has_blocks {
@@ -53,17 +52,17 @@ pub fn collect(update: &Bytes) -> Bytes {
     }
 }
 
-/// Copies an update without what it deletes.
+/// Visitor that copies an update without its deleted content.
 struct Collecting<'a> {
     update: &'a [u8],
     deletions: Deletions,
     bytes: Vec<u8>,
-    /// How far the update is in `bytes`.
+    /// Offset in `update` up to which it has been copied to `bytes`.
     copied: usize,
 }
 
 impl Visitor for Collecting<'_> {
-    /// What may not be stored is left for [`accept`](crate::accept) to judge.
+    /// Treats an unstorable block like any other. [`accept`](crate::accept) checks it later.
     fn flawed(&mut self, block: &Block, _: UpdateError) -> Result<(), UpdateError> {
         self.block(block)
     }
@@ -73,7 +72,7 @@ impl Visitor for Collecting<'_> {
     }
 
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
-        // Others may be inside a type, and nothing is left to collect of what has no place.
+        // Skip types, which may contain other elements, and blocks that are already collected.
         let is_plain = block.content == Content::Plain && block.place != Place::Gone;
         if is_plain && self.deletions.hold(block.client, &[(block.clock, block.clock + block.len)]) {
             self.bytes.extend(&self.update[self.copied..block.bytes.0]);
@@ -87,7 +86,7 @@ impl Visitor for Collecting<'_> {
 }
 
 impl Deletions {
-    /// Makes of each client's ranges as few as there are, in order.
+    /// Sorts each client's ranges and merges adjacent or overlapping ranges.
     fn join(&mut self) {
         for ranges in self.ranges.values_mut() {
             gather::join(ranges);
@@ -124,7 +123,7 @@ impl Visitor for Deletions {
     }
 }
 
-/// Makes as few ranges as there are, in order, of some in any order that may overlap.
+/// Sorts the ranges and merges adjacent or overlapping ranges.
 pub(crate) fn joined(mut ranges: Vec<AddedClocks>) -> Vec<AddedClocks> {
     ranges.sort_unstable_by_key(|range| (range.client, range.from));
     ranges.dedup_by(|next, last| {
@@ -137,7 +136,7 @@ pub(crate) fn joined(mut ranges: Vec<AddedClocks>) -> Vec<AddedClocks> {
     ranges
 }
 
-/// Writes what is deleted, the last section of an update, from ranges in any order, which may overlap.
+/// Writes the delete set, which is the last part of an update. The ranges may be unsorted and may overlap.
 pub(crate) fn write_deletions(ranges: Vec<AddedClocks>, bytes: &mut Vec<u8>) {
     let ranges = joined(ranges);
     let clients = || ranges.chunk_by(|one, next| one.client == next.client);
@@ -156,7 +155,7 @@ pub(crate) fn write_deletions(ranges: Vec<AddedClocks>, bytes: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// Deletions alone: ranges of clients.
+    /// Encodes an update that only deletes the given ranges of each client.
     fn deleting(clients: &[(u8, &[(u8, u8)])]) -> Vec<u8> {
         let mut bytes = vec![0, clients.len() as u8];
         for (client, ranges) in clients {
@@ -182,7 +181,7 @@ mod tests {
 
     #[test]
     fn what_is_inserted_and_deleted_leaves_its_clocks() {
-        // "paste" in the text `t`, "b" behind it, a value under a key; the first and the last are deleted.
+        // Three elements: "paste" in the text `t`, "b" after it, and a map entry. The first and the last are deleted.
         let [paste, typed] = [&[4, 1, 1, b't', 5, b'p', b'a', b's', b't', b'e'][..], &[0x84, 1, 4, 1, b'b']];
         let value = [0x28, 1, 1, b'm', 1, b'k', 1, 125, 5];
         let deleted = [1, 1, 2, 0, 5, 6, 1];

@@ -1,7 +1,7 @@
-//! What kind a root type was before everything in it was deleted.
+//! Finds out if a root type was a map before all its content was deleted.
 //!
-//! Updates do not name the kind of a root type. But elements of a map stand under keys, and the first element of a root
-//! type says so even after it was deleted and collected.
+//! Updates do not record the kind of a root type. But map elements have keys, and the first element of a root type
+//! keeps its key flag even after it is deleted and garbage-collected.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,7 +10,8 @@ use conclave_types::YjsClient;
 use crate::admission::UpdateError;
 use crate::structure::{self, Block, Bounds, Place, Visitor};
 
-/// Names of the root types in which every element, deleted or not, stands under a key. `pieces` are the document's updates.
+/// Returns the names of the root types whose elements, including deleted ones, all have keys. `pieces` are the
+/// document's updates.
 pub fn maps<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<HashSet<&'a str>, UpdateError> {
     let mut roots = HashMap::new();
     for update in pieces {
@@ -22,7 +23,7 @@ pub fn maps<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<HashSet<&'
 
 struct Roots<'a, 'b> {
     update: &'a [u8],
-    /// By name, whether all elements so far stand under keys.
+    /// For each root type name, true if all elements seen so far have keys.
     keyed: &'b mut HashMap<&'a [u8], bool>,
 }
 

@@ -1,8 +1,8 @@
-//! Makes one update of several that follow one another, as bytes.
+//! Merges consecutive updates into one, working directly on their bytes.
 //!
-//! Who types fast has sent the next keystrokes before the first is on its way. In one update they cost the room, and each
-//! who listens, as much as one keystroke. It says the same: blocks stay as they are, but text that was typed behind text
-//! becomes one block, as Yjs itself joins and cuts them.
+//! A fast typist sends further keystrokes before the first has been forwarded. Merged into one update, they cost the
+//! room and its subscribers as much as one keystroke. The merged update is equivalent: blocks are copied unchanged,
+//! except that consecutively typed text becomes one block, as in Yjs itself.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use crate::admission::UpdateError;
 use crate::state_vector::write_number;
 use crate::structure::{self, Block, Bounds, Id, Place, Visitor};
 
-/// One update, and how many it stands for.
+/// A merged update and the number of original updates in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gathered {
     pub update: Bytes,
     pub count: usize,
 }
 
-/// As few updates as say the same as these do one after the other, each of several at most `max_bytes` long. What cannot
-/// be read, is of several clients, or does not go on where the one before ended, goes by itself and as it came.
+/// Merges `updates` into as few equivalent updates as possible, each merged update at most `max_bytes` long. An update
+/// is not merged if it is malformed, has blocks of several clients, or does not continue the previous update's clocks.
 pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     if let [only] = updates {
         return vec![Gathered { update: only.clone(), count: 1 }];
@@ -43,7 +43,7 @@ pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     all
 }
 
-/// What an update of at most one client says.
+/// The parsed content of an update with blocks of at most one client.
 #[derive(Default)]
 struct Read {
     sections: usize,
@@ -52,7 +52,7 @@ struct Read {
 }
 
 impl Read {
-    /// False if it cannot be read, or is of several clients.
+    /// Parses `update`. Returns false if it is malformed or has blocks of several clients.
     fn all_of(&mut self, update: &[u8]) -> bool {
         self.sections = 0;
         self.blocks.clear();
@@ -76,12 +76,12 @@ impl Visitor for Read {
     }
 }
 
-/// An update that is being gathered.
+/// A merged update under construction.
 #[derive(Default)]
 struct Open {
     first: Bytes,
     count: usize,
-    /// Of all updates as they came: what is made of them is not longer.
+    /// Total size of the original updates: an upper bound on the merged size.
     bytes: usize,
     sections: BTreeMap<YjsClient, Section>,
     deleted: BTreeMap<YjsClient, Vec<(u64, u64)>>,
@@ -96,7 +96,7 @@ struct Section {
     text: Option<Text>,
 }
 
-/// The last block, as long as it is text that may go on.
+/// The section's last block, if it is text that the next block may extend.
 struct Text {
     head: Vec<u8>,
     right: Option<Id>,
@@ -170,7 +170,7 @@ impl Section {
     }
 }
 
-/// Highest client first, as Yjs does.
+/// Encodes the merged update, highest client id first, as Yjs does.
 fn encode(
     sections: BTreeMap<YjsClient, Section>,
     deleted: BTreeMap<YjsClient, Vec<(u64, u64)>>,
@@ -199,7 +199,7 @@ fn encode(
     update.into()
 }
 
-/// As few ranges as there are, in order.
+/// Sorts the ranges and merges adjacent or overlapping ranges.
 pub(crate) fn join(ranges: &mut Vec<(u64, u64)>) {
     ranges.sort_unstable();
     ranges.dedup_by(|next, last| {
@@ -221,7 +221,7 @@ mod tests {
     const ROOT: &str = "text";
     const ENOUGH: usize = 20_000;
 
-    /// Edits as people make them, by fractions of the text's length.
+    /// Generates human-like edits. Positions are fractions of the text's length.
     fn edits() -> impl Strategy<Value = Vec<(usize, f64, u32, String)>> {
         prop::collection::vec((0..2_usize, 0.0..=1.0, 0..3_u32, "[a-zä😀]{0,3}"), 1..30)
     }
@@ -236,7 +236,7 @@ mod tests {
         let text: Vec<u16> = replica.text(ROOT).encode_utf16().collect();
         let length = text.len() as u32;
         let at = (f64::from(length) * at) as u32;
-        // Cutting a character of two units in half is another matter.
+        // Avoid splitting a surrogate pair, which this test does not cover.
         let is_whole = |at: u32| text.get(at as usize).is_none_or(|unit| !(0xdc00..0xe000).contains(unit));
         let at = if is_whole(at) { at } else { length };
         let delete = (0..=delete.min(length - at)).rev().find(|delete| is_whole(at + delete)).unwrap_or(0);
@@ -248,7 +248,7 @@ mod tests {
 
         #[test]
         fn what_is_gathered_says_the_same(edits in edits(), max_bytes in 30..2_000_usize) {
-            // Two type at once, and hear of each other after each edit of the second.
+            // Two writers type concurrently and exchange their updates at each edit of the second writer.
             let mut writers = [Replica::new(YjsClient(7)), Replica::new(YjsClient(300))];
             let mut log: Vec<Bytes> = Vec::new();
             let mut heard = [0, 0];

@@ -1,33 +1,36 @@
-//! Where two sequences differ.
+//! Computes the differences (hunks) between two sequences.
 //!
-//! Elements are numbers: whoever compares says what is the same by giving it the same one. What is found is short, not
-//! always shortest: the work is bounded, and what is too different to be followed counts as replaced.
+//! Elements are numbers: the caller gives equal elements the same number. The diff is short but not always minimal,
+//! because the work is bounded. A region that differs too much is reported as replaced.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// Steps that one comparison may take: about a tenth of a second.
+/// Maximum number of steps for one comparison: about a tenth of a second.
 const MAX_STEPS: usize = 1 << 26;
-/// Insertions and deletions that are followed one by one; the memory for it grows with the square.
+/// Maximum edit distance that Myers' algorithm searches. Its memory use grows with the square of this number.
 const MAX_EDITS: usize = 1_000;
 
-/// What stands in the place of what. Between hunks both sequences are the same.
+/// A range of the old sequence and the range of the new sequence that replaces it. The sequences are equal between
+/// hunks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hunk {
     pub old: Range<usize>,
     pub new: Range<usize>,
 }
 
-/// The differences in order; none is empty on both sides.
+/// Returns the differences in order. No hunk is empty on both sides.
 pub fn hunks(old: &[u32], new: &[u32]) -> Vec<Hunk> {
     let mut found = Vec::new();
     compare(old, new, (0, 0), &mut found);
     found
 }
 
-/// The differences of texts, given as characters, beside those pairs that are known to be the same, in order: by lines,
-/// then by words, then what differs of a word. So what a person would call the same stays, and a long text costs no more
-/// than its lines.
+/// Returns the differences between two texts, given as characters. `same` lists, in order, index pairs that must stay
+/// matched.
+///
+/// Compares lines first, then words, then characters. This keeps the parts that a person would consider unchanged, and
+/// the cost of a long text depends on its number of lines.
 pub fn text_hunks(old: &[u32], new: &[u32], same: Vec<(usize, usize)>) -> Vec<Hunk> {
     let by_words = |hunk| refine(old, new, hunk, |before, next| is_word(before) != is_word(next) || !is_word(next));
     let by_lines = |_: &[u32], _: &[u32], gap: Hunk, found: &mut Vec<Hunk>| {
@@ -44,7 +47,8 @@ fn is_word(character: u32) -> bool {
     char::from_u32(character).is_some_and(char::is_alphanumeric)
 }
 
-/// Compares pieces inside a hunk; `cuts` says whether one ends between two characters.
+/// Splits a hunk into tokens (lines or words) and compares these. `cuts` is true if a token ends between two
+/// characters.
 fn refine(old: &[u32], new: &[u32], hunk: Hunk, cuts: impl Fn(u32, u32) -> bool) -> Vec<Hunk> {
     let mut names = HashMap::new();
     let (old, new) = (&old[..hunk.old.end], &new[..hunk.new.end]);
@@ -55,7 +59,8 @@ fn refine(old: &[u32], new: &[u32], hunk: Hunk, cuts: impl Fn(u32, u32) -> bool)
     found.map(|hunk| Hunk { old: whole(&old_ends, hunk.old), new: whole(&new_ends, hunk.new) }).collect()
 }
 
-/// Where each piece ends, after where the first begins, and a number for each; the same pieces have the same.
+/// Splits `text` into tokens. Returns the token boundaries, starting with `from`, and an id per token. Equal tokens get
+/// the same id.
 fn pieces<'a>(
     text: &'a [u32],
     from: usize,
@@ -74,7 +79,7 @@ fn pieces<'a>(
     (ends, named)
 }
 
-/// What is left of a hunk without what both sides begin and end with.
+/// Removes the common prefix and suffix from a hunk. Returns `None` if nothing remains.
 fn trimmed(old: &[u32], new: &[u32], hunk: Hunk) -> Option<Hunk> {
     let (prefix, suffix) = same_ends(&old[hunk.old.clone()], &new[hunk.new.clone()]);
     let Hunk { old, new } = hunk;
@@ -105,7 +110,7 @@ fn compare(old: &[u32], new: &[u32], at: (usize, usize), found: &mut Vec<Hunk>) 
     }
 }
 
-/// Does something with each gap between pairs of elements that are the same, in order.
+/// Calls `gap`, in order, for each gap between the matched index `pairs`.
 fn between(
     old: &[u32],
     new: &[u32],
@@ -124,13 +129,13 @@ fn between(
     }
 }
 
-/// Myers' algorithm: the pairs of a shortest way from one to the other; none if that is too long.
+/// Runs Myers' diff algorithm and returns the matched index pairs, or `None` if the edit distance is too large.
 fn follow(old: &[u32], new: &[u32]) -> Option<Vec<(usize, usize)>> {
     if old.is_empty() || new.is_empty() {
         return Some(Vec::new());
     }
     let most = MAX_EDITS.min(MAX_STEPS / (old.len() + new.len())).min(old.len() + new.len());
-    // How far each diagonal reaches in `old`, after each number of edits. Diagonal k is at index k + most + 1.
+    // `reach` holds the furthest index in `old` on each diagonal. Diagonal k is at index k + most + 1.
     let middle = most + 1;
     let mut reach = vec![0_usize; 2 * middle + 1];
     let mut trace: Vec<Vec<usize>> = Vec::new();
@@ -157,7 +162,7 @@ fn walk_back(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> V
     let (mut left, mut right) = (old.len(), new.len());
     let mut pairs = Vec::new();
     for (edits, reach) in trace.iter().enumerate().rev() {
-        // `reach` is what was known after `edits`: the step to here was the next.
+        // `reach` is the state after `edits` edits, one edit before the current position.
         let known = |diagonal: usize| {
             let index = (diagonal + edits).checked_sub(middle)?;
             reach.get(index).copied().filter(|_| index % 2 == 0)
@@ -185,7 +190,8 @@ fn walk_back(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> V
     pairs
 }
 
-/// Elements that stand once in both, in the longest run that is in order in both.
+/// Returns the longest common subsequence of the elements that occur exactly once in each sequence, as in patience
+/// diff.
 fn anchors(old: &[u32], new: &[u32]) -> Vec<(usize, usize)> {
     let once = |sequence: &[u32]| {
         let mut places: HashMap<u32, Option<usize>> = HashMap::new();
@@ -201,7 +207,7 @@ fn anchors(old: &[u32], new: &[u32]) -> Vec<(usize, usize)> {
         .filter(|(_, element)| in_old.get(element).is_some_and(Option::is_some))
         .filter_map(|(at, element)| Some((at, (*in_new.get(element)?)?)))
         .collect();
-    // The last pair of the best run of each length, and which pair is before each.
+    // `lasts` holds the last pair of the best subsequence of each length. `before` holds each pair's predecessor.
     let (mut lasts, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
     for (index, (_, place)) in pairs.iter().enumerate() {
         let length = lasts.partition_point(|last| pairs[*last].1 < *place);
@@ -240,7 +246,7 @@ mod tests {
         hunks.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum()
     }
 
-    /// Length of the longest common subsequence, by the table.
+    /// Returns the length of the longest common subsequence, computed by dynamic programming.
     fn common(old: &[u32], new: &[u32]) -> usize {
         let mut row = vec![0; new.len() + 1];
         for one in old {
@@ -266,7 +272,7 @@ mod tests {
         fn texts_are_made_one_the_other(old in "[ab \n,é🌍]{0,40}", new in "[ab \n,é🌍]{0,40}") {
             let [old, new] = [old, new].map(|text| text.chars().map(u32::from).collect::<Vec<_>>());
             prop_assert_eq!(rebuilt(&old, &new, &text_hunks(&old, &new, Vec::new())), new.clone());
-            // What is known to be the same stays, whatever else could.
+            // Pairs passed in as matched must stay matched, even if another alignment exists.
             let same: Vec<_> = anchors(&old, &new).into_iter().step_by(2).collect();
             let hunks = text_hunks(&old, &new, same.clone());
             prop_assert_eq!(rebuilt(&old, &new, &hunks), new);
@@ -283,7 +289,7 @@ mod tests {
 
     #[test]
     fn sequences_that_differ_everywhere_keep_what_stands_once_in_both() {
-        // Every other element is new: more edits than are followed.
+        // Every second element is new, which exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();
         let hunks = hunks(&old, &new);

@@ -1,4 +1,4 @@
-//! What somebody who comes back lacks of a document.
+//! Computes the part of a document that a reconnecting client is missing.
 
 use bytes::Bytes;
 use conclave_types::Clocks;
@@ -8,9 +8,9 @@ use crate::guard;
 use crate::load::DocumentError;
 use crate::state_vector::encode_state_vector;
 
-/// The part of an encoded base update that a client with these clocks lacks, with all its deletions.
+/// Returns the part of `base` that a client with these clocks is missing, plus the whole delete set.
 ///
-/// No document is built; it takes 0.2 ms for 25 KiB. Who knows nothing gets the base as it is.
+/// Does not build a document, and takes 0.2 ms for 25 KiB. A client with an empty state vector gets `base` unchanged.
 pub fn diff(base: &[u8], client: &Clocks) -> Result<Bytes, DocumentError> {
     if client.values().all(|clock| *clock == 0) {
         return Ok(Bytes::copy_from_slice(base));

@@ -1,12 +1,16 @@
-//! Live documents as bytes: what is admitted, what a client lacks, how a document is compacted and read.
+//! Operations on encoded Yjs documents: validating updates, computing diffs, compacting and reading.
 //!
-//! The one crate that names yrs. yrs reads client bytes by recursion, reserves memory by declared counts and may panic
-//! on odd input; a stack that overflows or an allocation that fails takes every room of the process down. So an update is
-//! first read by our own iterative parser ([`admission`]), what is loaded passes an index of where its elements are
-//! ([`places`]), and each call into yrs stands behind [`std::panic::catch_unwind`]. This crate must not know storage, rooms, transport or tasks.
+//! This is the only crate that uses yrs. yrs parses client bytes recursively, allocates by declared counts and may
+//! panic on unusual input. A stack overflow or a failed allocation would take down every room in the process, so there
+//! are three safeguards:
+//! - Our own iterative parser ([`admission`]) reads each update first.
+//! - Each element's position is checked against an index ([`places`]) before loading.
+//! - Each call into yrs runs inside [`std::panic::catch_unwind`].
 //!
-//! Start with [`admission`], which says what an update may be; [`structure`] is its grammar, and [`accept`](mod@accept) cuts an
-//! editor's update down to what may be stored.
+//! This crate must not depend on storage, rooms, transport or tasks.
+//!
+//! Start with [`admission`], which defines a valid update. [`structure`] parses the format, and [`accept`](mod@accept)
+//! reduces an editor's update to its storable parts.
 
 pub mod accept;
 pub mod admission;

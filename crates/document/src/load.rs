@@ -1,11 +1,11 @@
-//! A document in yrs, built from its bytes.
+//! Loads a stored document into yrs.
 //!
-//! Updates are applied a few hundred to a transaction: at its end yrs joins what was typed in a row, and until then every
-//! keystroke is a block of its own in lists that each cut shifts. The whole recorded paper of 260,000 edits takes 2.1 s
-//! in one transaction.
+//! Updates are applied in transactions of a few hundred. yrs merges consecutively typed text only on commit. Until then
+//! every keystroke is its own block, and each block split shifts a long list. The recorded trace of 260,000 edits takes
+//! 2.1 s in a single transaction.
 //!
-//! A document with subdocuments is applied in one all the same: a subdocument that is inserted and deleted in different
-//! transactions leaves a dangling reference behind when its element is collected.
+//! A document with subdocuments is still applied in a single transaction: a subdocument that is inserted and deleted in
+//! different transactions leaves a dangling reference when its element is garbage-collected.
 
 use std::borrow::Cow;
 use std::mem::ManuallyDrop;
@@ -25,10 +25,10 @@ use crate::stack;
 use crate::steps;
 use crate::structure::Bounds;
 
-/// Long enough that the end of a transaction costs little, short enough that lists of blocks stay so.
+/// Updates per transaction: enough to amortize the commit, but few enough to keep the block lists short.
 const UPDATES_OF_A_TRANSACTION: usize = 512;
 
-/// Why stored bytes do not make a document.
+/// The reason why stored bytes could not be loaded as a document.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DocumentError {
     #[error("the document's bytes are no update: {0}")]
@@ -43,16 +43,16 @@ pub enum DocumentError {
     Panicked(#[from] Panicked),
 }
 
-/// A document in yrs.
+/// A document loaded into yrs.
 ///
-/// yrs gives each subdocument a counted reference to the document that holds it, so that such a document would never be
-/// freed: they are cut when it is dropped.
+/// Each yrs subdocument holds a counted reference to its parent document. Dropping this value breaks these cycles,
+/// which would otherwise leak the document.
 pub struct Loaded {
     document: Document,
     subdocuments: bool,
 }
 
-/// yrs's own document, and how deep its types are nested: calls into it take stack for each level.
+/// A yrs document and the nesting depth of its types, which determines the stack size that yrs needs.
 pub struct Document {
     doc: Doc,
     levels: usize,
@@ -67,7 +67,7 @@ impl Deref for Document {
 }
 
 impl Loaded {
-    /// Nothing is cleaned up beyond what updates say, and nothing collected unless asked: what yrs does by itself would
+    /// Creates an empty document with automatic garbage collection and formatting cleanup disabled. Otherwise yrs would
     /// add deletions that no client made.
     pub fn empty(client: YjsClient) -> Self {
         let mut options = Options::with_guid_and_client_id("".into(), ClientID::new(client.0));
@@ -81,7 +81,7 @@ impl Loaded {
         &self.document
     }
 
-    /// Its types will be nested so deep, or less.
+    /// Sets the upper bound on the nesting depth of the document's types.
     pub fn has_levels(&mut self, levels: usize) {
         self.document.levels = levels;
     }
@@ -90,7 +90,7 @@ impl Loaded {
         self.subdocuments = true;
     }
 
-    /// Applies updates one by one in one transaction, then does `finish` in it.
+    /// Applies the updates in one transaction, then calls `finish` in the same transaction.
     pub fn apply(
         &self,
         updates: impl IntoIterator<Item = Update>,
@@ -120,8 +120,8 @@ impl Loaded {
         })
     }
 
-    /// Deletes every element, and collects them in a transaction of its own, so that none is freed while yrs still tells
-    /// the subdocuments.
+    /// Breaks the reference cycles by deleting every element. Garbage collection runs in a separate transaction, so
+    /// that no element is freed while yrs is still notifying the subdocuments.
     fn cut_subdocuments(&self) -> Result<(), DocumentError> {
         let clocks = self.clocks()?;
         let ranges = clocks.into_iter().map(|(client, clock)| {
@@ -141,16 +141,16 @@ impl Loaded {
 impl Drop for Loaded {
     fn drop(&mut self) {
         if self.subdocuments {
-            // What cannot be cut stays in memory; there is nobody to tell.
+            // On failure the document leaks. `drop` cannot report the error.
             let _ = guard::catch(|| self.cut_subdocuments());
         }
     }
 }
 
-/// Does `work` and commits it.
+/// Runs `work` in a transaction and commits it.
 ///
-/// A transaction that is dropped commits. Were it dropped while a panic unwinds, a second panic would end the process, so
-/// it is dropped apart.
+/// Dropping a yrs transaction commits it. A second panic during unwinding would abort the process, so the transaction
+/// is dropped in a separate `catch`.
 pub fn transact<T>(doc: &Document, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
     stack::for_levels(doc.levels, || transact_here(doc, work))
 }
@@ -168,17 +168,17 @@ fn transact_here<T>(doc: &Doc, work: impl FnOnce(&mut TransactionMut<'_>) -> T) 
     Ok(result)
 }
 
-/// The pieces of a document as they are stored, each read once by our own parser.
+/// The stored base and tail updates of a document, each parsed once by our own parser.
 pub struct Pieces<'a> {
-    /// As yrs may apply them.
+    /// The updates, corrected so that yrs can apply them safely.
     bytes: Vec<Cow<'a, [u8]>>,
     pub surveys: Vec<Survey>,
-    /// How deep types are nested in it.
+    /// Nesting depth of the document's types.
     levels: usize,
 }
 
 impl<'a> Pieces<'a> {
-    /// Reads a document. What is nested deeper than [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is no part of it.
+    /// Parses a document. Content nested deeper than [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is dropped.
     pub fn read(base: Option<&'a [u8]>, tail: &'a [Bytes]) -> Result<Self, DocumentError> {
         let bytes: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
         let surveys = bytes.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
@@ -190,12 +190,12 @@ impl<'a> Pieces<'a> {
         Ok(Self { bytes, surveys, levels: places.deepest() })
     }
 
-    /// Loads the document, and does `finish` before the transaction ends.
+    /// Loads the document and calls `finish` before the last transaction commits.
     pub fn load(&self, finish: impl FnOnce(&mut TransactionMut<'_>)) -> Result<Loaded, DocumentError> {
         self.load_for(YjsClient(0), finish)
     }
 
-    /// The same for a client that will edit it.
+    /// Loads the document for editing as the Yjs client `client`.
     pub fn load_for(
         &self,
         client: YjsClient,
@@ -206,7 +206,7 @@ impl<'a> Pieces<'a> {
             updates.extend(steps::decode(piece, survey)?);
         }
         let mut loaded = Loaded::empty(client);
-        // Whoever edits it may nest a little deeper.
+        // Leave room for the nesting that an edit may add.
         loaded.has_levels(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
         if self.surveys.iter().any(|survey| survey.subdocuments > 0) {
@@ -221,7 +221,7 @@ impl<'a> Pieces<'a> {
     }
 }
 
-/// Every piece builds on those before it alone; yrs is only asked to apply what cannot become pending.
+/// Checks that each update depends only on earlier updates, so that yrs never keeps one pending.
 fn follow_each_other(surveys: &[Survey]) -> Result<(), DocumentError> {
     let mut clocks = Clocks::new();
     for update in surveys.iter().map(|survey| &survey.clocks) {

@@ -1,17 +1,17 @@
-//! The blocks of an update in an order in which each comes after those that it needs.
+//! Iterates over the blocks of an update in causal order.
 
 use conclave_types::{AddedClocks, YjsClient};
 
 use crate::admission::{Survey, UpdateError};
 use crate::structure::{self, Block, Bounds, Visitor};
 
-/// Tells every block of an update that was surveyed.
+/// Calls the callback for every block of a surveyed update, each block after its dependencies.
 pub fn in_order(
     update: &[u8],
     survey: &Survey,
     mut tell: impl FnMut(&Block) -> Result<(), UpdateError>,
 ) -> Result<(), UpdateError> {
-    // One client's blocks are in order by themselves.
+    // The blocks of a single client are already in causal order.
     if survey.clocks.added.len() <= 1 {
         return structure::walk(update, Bounds::DOCUMENT, &mut Telling(tell));
     }
@@ -42,14 +42,15 @@ impl<F: FnMut(&Block) -> Result<(), UpdateError>> Visitor for Telling<F> {
     fn section(&mut self, _: YjsClient, _: u64, _: u64) {}
 }
 
-/// Where each client's blocks begin. Blocks themselves are not kept: an update can have sixteen million.
+/// The offset of each client's first block. The blocks are not kept in memory, because an update can have sixteen
+/// million.
 #[derive(Default)]
 struct Sections {
     places: Vec<SectionPlace>,
     first: Option<usize>,
 }
 
-/// How far a client's blocks are read.
+/// The read position within one client's blocks.
 struct SectionPlace {
     client: YjsClient,
     clock: u64,

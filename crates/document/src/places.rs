@@ -1,19 +1,19 @@
-//! In which type every element of a document is, and how deep that is nested.
+//! Indexes the parent type and nesting depth of every element in a document, and corrects inconsistent updates.
 //!
-//! An update names the elements that its own stand beside or inside of by their clocks alone, and yrs believes what that
-//! implies. One that is behind an element of a list and before one under a key it links into the list under that key: the
-//! value that was there outlives its type, and refers to what was freed with it. Nested types yrs deletes, collects and
-//! prints by recursion. Clocks show none of this, so this index knows the place of each element, and an update whose
-//! elements cannot be where it puts them is handed to yrs [`amended`]:
+//! An update refers to an element's neighbours and parent only by their clocks, and yrs trusts these references. If the
+//! left neighbour is a list item and the right neighbour is a map entry, yrs links the element into the list under that
+//! key. The key's previous value then outlives its type and points to freed memory. yrs also deletes, collects and
+//! prints nested types recursively. Clocks reveal neither problem, so this index tracks each element's position, and an
+//! update with impossible positions is [`amended`] before yrs sees it:
 //!
-//! | what it says | what becomes of it |
+//! | position claimed by the update | correction |
 //! |---|---|
-//! | inside an element that is no type, or behind one that is collected | collected |
-//! | in a type that is nested deeper than documents are read | collected |
-//! | behind one element and before another that is elsewhere | behind the one, before nothing in particular |
-//! | several elements under one key, which holds one | all but the last are deleted |
+//! | parent is not a type, or left neighbour is garbage-collected | garbage-collected |
+//! | parent is nested deeper than the limit | garbage-collected |
+//! | left and right neighbours have different parents | the right neighbour is dropped |
+//! | several elements under one map key | all but the last are deleted |
 //!
-//! Nothing that an editor writes is any of these.
+//! Real editors never produce any of these cases.
 
 mod amended;
 
@@ -27,23 +27,23 @@ use crate::order::in_order;
 use crate::structure::{Block, Content, Id, Place};
 use amended::{Amended, Fate};
 
-/// Deepest nesting of shared types that documents are read with; what is nested deeper is no part of them.
+/// Maximum nesting depth of shared types. Deeper content is dropped when a document is read.
 ///
-/// Each reply of a thread may be inside the one that it answers, so people do reach hundreds. Yjs itself recurses: under
-/// Node it fails to delete what is nested deeper than 2,600 types, and to print it from 4,500 on. yrs is given the stack that
-/// this depth takes ([`stack`](crate::stack)).
+/// Real documents reach hundreds of levels, for example when each reply in a thread is nested in the previous one. Yjs
+/// itself recurses: under Node it fails to delete beyond 2,600 levels and to print from 4,500 levels. yrs runs on a
+/// stack large enough for this depth ([`stack`](crate::stack)).
 pub const MAX_NESTED_TYPES: usize = 4_096;
-/// The same for a [`Replica`](crate::Replica), which has the stack of its caller alone: at about 1 KiB a level an eighth of
-/// the 2 MiB that a thread has.
+/// Maximum nesting depth for a [`Replica`](crate::Replica), which runs on its caller's stack. At about 1 KiB per level,
+/// this uses an eighth of a thread's 2 MiB.
 pub const MAX_REPLICA_NESTING: usize = 256;
 
-/// Grows with the document, update by update.
+/// Index of the positions of a document's elements, extended with each update.
 #[derive(Debug)]
 pub struct Places {
-    /// What becomes of elements that are nested too deep.
+    /// Policy for elements that are nested too deeply.
     depth: Depth,
     clients: BTreeMap<YjsClient, Elements>,
-    /// How deep each type is nested, by its number.
+    /// Nesting depth of each type, indexed by type number.
     depths: Vec<u16>,
     roots: BTreeMap<Box<[u8]>, TypeNumber>,
 }
@@ -52,23 +52,23 @@ type TypeNumber = u32;
 
 #[derive(Debug)]
 enum Depth {
-    /// An update with such elements is an error.
+    /// Rejects an update that nests elements deeper than this limit.
     Limited(usize),
-    /// They are collected, and remembered here.
+    /// Garbage-collects elements that are nested too deeply, and records their clocks.
     Cut(Vec<AddedClocks>),
 }
 
-/// What stands for all types of a document of which only one update is known: elements that are not known are in the
-/// first, and what is said to be inside them is in the second.
+/// Placeholder types, used when only one update of a document is known. Unknown elements are assumed to be in
+/// `ELSEWHERE`, and their children in `INSIDE_ELSEWHERE`.
 const ELSEWHERE: TypeNumber = 0;
 const INSIDE_ELSEWHERE: TypeNumber = 1;
 
-/// Where an element is.
+/// The container of an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Seat {
-    /// Collected: in no type any more.
+    /// The element is garbage-collected and has no parent.
     Gone,
-    /// In the list of a type, or under one of its keys.
+    /// The element is a list item of the type `of`, or a map entry if `keyed` is true.
     In { of: TypeNumber, keyed: bool },
 }
 
@@ -79,12 +79,12 @@ struct Elements {
     end: u64,
 }
 
-/// Elements with consecutive clocks in the same place, up to the next run.
+/// Elements with consecutive clocks and the same container. A run ends where the next run starts.
 #[derive(Debug)]
 struct Run {
     from: u64,
     seat: Seat,
-    /// If they are types, the number of the first; the others' follow.
+    /// If the elements are types, the type number of the first. The others are numbered consecutively.
     types: Option<TypeNumber>,
 }
 
@@ -95,7 +95,8 @@ impl Default for Places {
 }
 
 impl Places {
-    /// The places of a document that was stored: all of it can be read, but for what is nested too deep.
+    /// Creates an index for a stored document. Content that is nested too deeply is dropped instead of causing an
+    /// error.
     pub fn of_documents() -> Self {
         Self::new(Depth::Cut(Vec::new()))
     }
@@ -104,7 +105,7 @@ impl Places {
         Self { depth, clients: BTreeMap::new(), depths: vec![0, 1], roots: BTreeMap::new() }
     }
 
-    /// Elements that were collected because they are nested too deep.
+    /// Takes the list of elements that were garbage-collected because they are nested too deeply.
     pub fn take_too_deep(&mut self) -> Vec<AddedClocks> {
         match &mut self.depth {
             Depth::Limited(_) => Vec::new(),
@@ -112,18 +113,18 @@ impl Places {
         }
     }
 
-    /// How deep the deepest type is nested.
+    /// Returns the maximum nesting depth of any type.
     pub fn deepest(&self) -> usize {
         self.depths.iter().copied().max().map_or(0, usize::from)
     }
 
-    /// Takes in the elements of an update, and returns it as yrs may apply it: the same bytes, but for elements that
-    /// cannot be where they are said to be.
+    /// Indexes the elements of an update and returns bytes that yrs can apply safely. Only elements with impossible
+    /// positions are changed.
     ///
     /// # Errors
     ///
-    /// [`UpdateError::TypeNesting`] if it nests types too deep. Some of its elements are known then; see
-    /// [`forget`](Self::forget).
+    /// Returns [`UpdateError::TypeNesting`] if the update nests types too deeply. Some of its elements are then already
+    /// indexed; see [`forget`](Self::forget).
     pub fn add<'a>(&mut self, update: &'a [u8], survey: &Survey) -> Result<Cow<'a, [u8]>, UpdateError> {
         let mut amended = Amended::default();
         in_order(update, survey, |block| self.add_block(update, block, &mut amended))?;
@@ -135,7 +136,7 @@ impl Places {
         self.clients.get(&client).map_or(0, |elements| elements.end)
     }
 
-    /// Forgets a client's elements from a clock on.
+    /// Removes a client's elements from the index, starting at clock `from`.
     pub fn forget(&mut self, client: YjsClient, from: u64) {
         if let Some(elements) = self.clients.get_mut(&client) {
             elements.end = elements.end.min(from);
@@ -175,11 +176,11 @@ impl Places {
         Ok(())
     }
 
-    /// Where a block's elements are, and what is to be said of it for yrs to put them there.
+    /// Returns the container of a block's elements, and the correction that yrs needs to put them there.
     fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Seat, Fate) {
         let goes_on = block.clock < known;
         let place = match block.place {
-            // What goes on elements that are known is behind them, whatever is said of its place.
+            // A block that overlaps known elements continues after them, whatever parent it claims.
             Place::Root { .. } | Place::Inside { .. } if goes_on => Place::Beside { left: None, right: None },
             place => place,
         };
@@ -219,7 +220,7 @@ impl Places {
         number
     }
 
-    /// The number of the type that an element is, if it is a new one.
+    /// Assigns and returns a type number if the element is a new type.
     fn number(&mut self, seat: Seat, content: Content) -> Option<TypeNumber> {
         let Seat::In { of, .. } = seat else { return None };
         (content == Content::Type).then(|| {

@@ -1,6 +1,6 @@
-//! A client's copy of a document: what edits it and takes in the edits of others.
+//! A client-side copy of a document, which makes local edits and applies remote updates.
 //!
-//! For clients, tests and tools; the server has no document in its write path.
+//! Used by clients, tests and tools. The server's write path does not load documents.
 
 mod runs;
 
@@ -21,7 +21,7 @@ use crate::structure::Bounds;
 use crate::units::{Units, may_hold_pairs};
 use runs::{Runs, Writer};
 
-/// At `at` delete so many units, then insert. Positions count UTF-16 units, as in Yjs.
+/// Deletes `delete` units at position `at`, then inserts `insert`. Positions count UTF-16 code units, as in Yjs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edit {
     pub at: u32,
@@ -29,7 +29,7 @@ pub struct Edit {
     pub insert: String,
 }
 
-/// Why a replica did not change. After a panic it is in disorder and must be thrown away.
+/// The reason why an edit or update failed. After a panic, the replica is inconsistent and must be discarded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
     #[error("an edit at {at} reaches beyond the text's {len} units")]
@@ -52,21 +52,21 @@ impl From<Panicked> for ReplicaError {
     }
 }
 
-/// A document and the client that edits it here.
+/// A local copy of a document and the Yjs client id used to edit it.
 pub struct Replica {
     loaded: Loaded,
     client: YjsClient,
     texts: HashMap<String, TextRef>,
-    /// Its texts and its next clock, while nobody else has edited the document.
+    /// State for the fast edit path. `None` once an update from another client has been applied.
     alone: Option<Alone>,
-    /// False while no text here can have a character of two units, so that nobody needs to look for them.
+    /// False while no text can contain a surrogate pair, so that edits can skip the check for split pairs.
     may_hold_pairs: bool,
     places: Places,
-    /// Updates that build on others which have not come.
+    /// Updates whose dependencies have not arrived yet.
     waiting: Vec<(Bytes, Survey)>,
 }
 
-/// Most updates that wait for others. They come in order; only what was sent while somebody joined may come early.
+/// Maximum number of pending updates. Updates normally arrive in order; only those sent during a join can arrive early.
 const MAX_WAITING: usize = 4_096;
 
 #[derive(Default)]
@@ -76,7 +76,7 @@ struct Alone {
 }
 
 impl Replica {
-    /// An empty document. No other replica may edit under the same client, at any time.
+    /// Creates an empty document. No other replica may ever edit with the same client id.
     pub fn new(client: YjsClient) -> Self {
         Self {
             loaded: Loaded::empty(client),
@@ -89,7 +89,7 @@ impl Replica {
         }
     }
 
-    /// Inserts into the text under `root` and yields the update that says so.
+    /// Inserts `text` into the root text `root` and returns the resulting update.
     pub fn insert(&mut self, root: &str, index: u32, text: &str) -> Result<Bytes, ReplicaError> {
         self.edit(root, &[Edit { at: index, delete: 0, insert: text.to_owned() }])
     }
@@ -98,7 +98,8 @@ impl Replica {
         self.edit(root, &[Edit { at: index, delete: len, insert: String::new() }])
     }
 
-    /// Several edits, one after the other, in one update. None is made if one is out of range or cuts a character.
+    /// Applies the edits in order and returns them as one update. Applies nothing if an edit is out of range or splits
+    /// a character.
     pub fn edit(&mut self, root: &str, edits: &[Edit]) -> Result<Bytes, ReplicaError> {
         self.may_hold_pairs |= edits.iter().any(|edit| may_hold_pairs(edit.insert.as_bytes()));
         if self.may_hold_pairs {
@@ -127,8 +128,8 @@ impl Replica {
         Ok(update)
     }
 
-    /// Takes in an update of another replica: an edit, or all that is missing here. Its clocks are returned. What builds
-    /// on something missing is kept aside until that comes ([`has_pending`](Self::has_pending)).
+    /// Applies an update from another replica and returns its clocks. An update with missing dependencies is buffered
+    /// until they arrive ([`has_pending`](Self::has_pending)).
     pub fn apply(&mut self, update: &[u8]) -> Result<UpdateClocks, ReplicaError> {
         let survey = survey(update, Bounds::DOCUMENT)?;
         let clocks = survey.clocks.clone();
@@ -155,25 +156,25 @@ impl Replica {
         self.loaded.clocks().unwrap_or_default()
     }
 
-    /// What somebody with these clocks lacks, with all deletions.
+    /// Returns the update that a client with this state vector is missing, including the whole delete set.
     pub fn diff(&self, vector: &Clocks) -> Result<Bytes, ReplicaError> {
         let vector = StateVector::decode_v1(&encode_state_vector(vector));
         let vector = vector.map_err(|error| DocumentError::Unreadable(error.to_string()))?;
         Ok(Bytes::from(self.loaded.read(|txn| txn.encode_diff_v1(&vector))?))
     }
 
-    /// The text under `root`; empty if there is none.
+    /// Returns the content of the root text `root`, or an empty string if it does not exist.
     pub fn text(&self, root: &str) -> String {
         let text = self.loaded.read(|txn| txn.get_text(root).map(|text| text.get_string(txn)));
         text.ok().flatten().unwrap_or_default()
     }
 
-    /// Whether updates wait for others that they build on.
+    /// True if any update is waiting for its dependencies.
     pub fn has_pending(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Refuses edits that would leave half a character.
+    /// Rejects edits that would split a surrogate pair.
     fn keep_characters(&mut self, root: &str, edits: &[Edit]) -> Result<(), ReplicaError> {
         let text = self.text_ref(root)?;
         let (length, units) = self.loaded.read(|txn| (text.len(txn), Units::of(&text, txn)))?;
@@ -188,7 +189,8 @@ impl Replica {
         Ok(())
     }
 
-    /// yrs would keep aside what builds on something missing, and apply it when nobody looks.
+    /// True if all dependencies of the update are present. Otherwise yrs would buffer the update and later apply it
+    /// unchecked.
     fn has_all_for(&self, clocks: &UpdateClocks) -> bool {
         clocks.added.iter().all(|added| added.from <= self.places.end(added.client))
             && clocks.required.iter().all(|required| required.clock <= self.places.end(required.client))
@@ -243,18 +245,18 @@ impl Alone {
     }
 }
 
-/// An update of our own making.
+/// Decodes an update that this replica created.
 fn decode(update: &[u8]) -> Result<Vec<Update>, DocumentError> {
     let decoded = guard::catch(|| Update::decode_v1(update))?;
     decoded.map(|update| vec![update]).map_err(|error| DocumentError::Unreadable(error.to_string()))
 }
 
-/// A text's length as Yjs counts it.
+/// Returns a text's length in UTF-16 code units, as Yjs counts it.
 fn units(text: &str) -> u32 {
     u32::try_from(text.encode_utf16().count()).unwrap_or(u32::MAX)
 }
 
-/// yrs panics beyond the end.
+/// Checks that all edits are within the text. yrs panics on positions beyond the end.
 fn in_range(mut len: u32, edits: &[Edit]) -> Result<(), ReplicaError> {
     for Edit { at, delete, insert } in edits {
         if at.checked_add(*delete).is_none_or(|end| end > len) {

@@ -1,8 +1,8 @@
-//! Makes a document read as it did before, by an edit like any other.
+//! Restores an earlier state of a document by means of an ordinary update.
 //!
-//! Nothing of its history is taken back: what came since is deleted, what was deleted since is inserted again. The edit
-//! is as small as what differs. Types and characters are told by their identity, which both states share; values by what
-//! they are. So what others do at the same time beside it stays, and their undo goes on where it was.
+//! The history is not rewound: the update deletes content added since then and reinserts content deleted since then. It
+//! touches only the differences. Types and characters are matched by their Yjs ids, and other values by equality.
+//! Concurrent edits elsewhere therefore survive, and other editors' undo stacks keep working.
 
 mod identity;
 mod text;
@@ -26,10 +26,10 @@ use crate::load::{DocumentError, Loaded, Pieces, transact};
 use crate::view;
 use identity::Identities;
 
-/// Why a document was not restored.
+/// The reason why a document could not be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// What they hold is not in the document, so it could not be put back.
+    /// The content of subdocuments is not stored in the document, so it cannot be restored.
     #[error("the document holds subdocuments")]
     Subdocuments,
     #[error(transparent)]
@@ -42,15 +42,15 @@ impl From<Panicked> for RestoreError {
     }
 }
 
-/// A state of a document: an update that is whole in itself, and others on top.
+/// A state of a document: a self-contained base update and the updates applied after it.
 #[derive(Debug, Clone, Copy)]
 pub struct State<'a> {
     pub base: Option<&'a [u8]>,
     pub tail: &'a [Bytes],
 }
 
-/// The update that makes the document read as it did in `past`, on behalf of a client that nobody else edits as. None if it
-/// does already. It may be larger than one update may be ([`crate::split()`]).
+/// Returns the update that restores the content of `past`, or `None` if the content is already equal. No other writer
+/// may use the Yjs client id `client`. The result may exceed the maximum update size (see [`crate::split()`]).
 pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result<Option<Bytes>, RestoreError> {
     let (present, past) = (load(present, client)?, load(past, client)?);
     let names: BTreeSet<String> = roots(&present)?.into_iter().chain(roots(&past)?).collect();
@@ -85,7 +85,7 @@ fn roots(loaded: &Loaded) -> Result<Vec<String>, Panicked> {
     loaded.read(|txn| txn.root_refs().map(|(name, _)| name.to_owned()).collect())
 }
 
-/// A root type is never there or missing; what holds nothing is only not known yet.
+/// Creates the root types in `names` that yrs does not know yet. An unknown root type is equivalent to an empty one.
 fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> {
     let known: BTreeSet<String> = roots(loaded)?.into_iter().collect();
     transact(loaded.doc(), |txn| {
@@ -95,10 +95,10 @@ fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> 
     })
 }
 
-/// Two documents side by side. Types are at most as deep as loading allows, so this may call itself for what is inside.
+/// Walks the present and the past document in parallel. The nesting limit enforced on loading bounds the recursion.
 struct Restoring<'a, 'b, 'c> {
     txn: &'a mut TransactionMut<'b>,
-    /// Only read; to tell who typed what, yrs asks for more.
+    /// Never modified. yrs requires a mutable transaction to report the ids of characters.
     past: &'a mut TransactionMut<'c>,
     identities: &'a mut Identities,
 }
@@ -113,7 +113,7 @@ impl Restoring<'_, '_, '_> {
         }
     }
 
-    /// Keys of a map, and attributes of XML.
+    /// Restores the entries of a map or the attributes of an XML node.
     fn entries(&mut self, present: &MapRef, wanted: &MapRef) {
         let gone = present.keys(self.txn).filter(|key| !wanted.contains_key(self.past, key));
         for key in gone.map(str::to_owned).collect::<Vec<_>>() {
@@ -129,7 +129,7 @@ impl Restoring<'_, '_, '_> {
         }
     }
 
-    /// Whether an entry is the value, or is made so from inside.
+    /// True if `found` already equals `wanted`, or was edited in place to equal it.
     fn becomes(&mut self, found: &Out, wanted: &Out) -> bool {
         match (branch(found), branch(wanted)) {
             (Some(found), Some(wanted)) if found.type_ref() == wanted.type_ref() => {
@@ -147,14 +147,14 @@ impl Restoring<'_, '_, '_> {
         }
     }
 
-    /// Elements of an array, and children of XML.
+    /// Restores the elements of an array or the children of an XML node.
     fn elements(&mut self, present: &ArrayRef, wanted: &ArrayRef) {
         let found: Vec<Out> = present.iter(self.txn).collect();
         let wanted: Vec<Out> = wanted.iter(self.past).collect();
         let mut names = Names::between(found.iter(), wanted.iter());
         let old: Vec<u32> = found.iter().map(|element| names.of(element, self.txn)).collect();
         let new: Vec<u32> = wanted.iter().map(|element| names.of(element, self.past)).collect();
-        // From the end, so that what is before stays where it is.
+        // Apply the hunks back to front, so that earlier indexes stay valid.
         let (mut left, mut right) = (old.len(), new.len());
         for hunk in hunks(&old, &new).into_iter().rev() {
             self.same(&found[hunk.old.end..left], &wanted[hunk.new.end..right]);
@@ -167,7 +167,7 @@ impl Restoring<'_, '_, '_> {
         self.same(&found[..left], &wanted[..right]);
     }
 
-    /// Elements that are there may differ inside.
+    /// Restores the content of elements that exist in both states.
     fn same(&mut self, found: &[Out], wanted: &[Out]) {
         found.iter().zip(wanted).for_each(|(found, wanted)| self.fill(found, wanted));
     }
@@ -187,12 +187,12 @@ impl Restoring<'_, '_, '_> {
     }
 }
 
-/// Characters or formats make a text, whatever a root type was meant to be; an array in which there are any cannot be
-/// walked.
+/// True if the type must be treated as text. Any type that contains characters or formatting counts, because it cannot
+/// be iterated as an array.
 fn is_text(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
     match branch.type_ref() {
         TypeRef::Text | TypeRef::XmlText => true,
-        // Of an array's elements this sees types alone.
+        // For a real array, `diff` returns only the nested types.
         _ => {
             let pieces = TextRef::from(branch).diff(txn, YChange::identity);
             pieces.iter().any(|piece| matches!(piece.insert, Out::Any(_)))
@@ -214,7 +214,7 @@ fn branch(value: &Out) -> Option<BranchPtr> {
     }
 }
 
-/// A value, or a type of the same kind that holds nothing yet.
+/// Returns a copy of a primitive value, or an empty shared type of the same kind.
 fn emptied(value: &Out) -> In {
     match value {
         Out::Any(any) => In::Any(any.clone()),
@@ -225,15 +225,15 @@ fn emptied(value: &Out) -> In {
         }
         Out::YXmlFragment(_) => In::XmlFragment(XmlFragmentPrelim::default()),
         Out::YXmlText(_) => In::XmlText(XmlDeltaPrelim::default()),
-        // Subdocuments were refused.
+        // `load` has already rejected subdocuments.
         Out::YMap(_) | Out::UndefinedRef(_) | Out::YDoc(_) => In::Map(MapPrelim::default()),
     }
 }
 
-/// Numbers for elements of two states; the same elements have the same.
+/// Assigns numbers to the elements of two states for diffing. Matching elements get the same number.
 ///
-/// A type is the same if both states have it. One that only one state has is the same as another that reads like it, so
-/// that what was put back once is not put back again.
+/// A type that exists in both states is matched by id. Any other type is matched by content, so that a type that was
+/// already restored is not restored again.
 struct Names {
     in_both: HashSet<BranchID>,
     numbers: HashMap<Name, u32>,
@@ -243,7 +243,7 @@ struct Names {
 enum Name {
     Type(BranchID),
     Like(u8, String),
-    /// With what JSON does not tell apart.
+    /// A value's JSON, plus its variant, which JSON alone does not distinguish.
     Value(std::mem::Discriminant<Any>, String),
     Nothing,
 }

@@ -1,8 +1,8 @@
-//! Cuts an update that is larger than one may be into updates that can be sent one after the other.
+//! Splits an oversized update into smaller updates that can be sent in sequence.
 //!
-//! A client that was away for long answers with all that it did, in one update of many MiB. Its parts go in an order in
-//! which none builds on what a later one brings: blocks as admission orders them, then what is deleted. A document that
-//! can take in the whole can so take in each part when those before it are there, and reads the same in the end.
+//! A client that was offline for a long time sends all its edits in one update of many MiB. The parts are in causal
+//! order: first the blocks, then the delete set. A document that can apply the whole update can therefore apply the
+//! parts one by one, with the same result.
 
 pub(crate) mod part;
 
@@ -14,23 +14,25 @@ use crate::order::in_order;
 use crate::structure::Bounds;
 use part::{Parts, Sizes};
 
-/// Updates of at most `max_bytes` each (and no more than one update may have), in the order in which they are to be
-/// applied. An update that may go as it is comes back alone, uncopied; one that says nothing may come back as none.
+/// Splits `update` into parts of at most `max_bytes` (capped at the maximum update size), in the order in which to
+/// apply them. An update within the limits is returned without copying. An empty update may give no parts.
 ///
-/// Reads up to the size of a whole document, in time nearly linear in it. Blocks are copied as they are; only one that has
-/// no room in any part is cut, between two characters or values, as Yjs itself cuts it.
+/// Accepts input up to the maximum document size and takes nearly linear time. Blocks are copied unchanged. Only a
+/// block too large for any part is split, between two characters or values, as Yjs would split it.
 ///
 /// # Errors
 ///
-/// Those of [`admit`](crate::admit) for what it finds by its own reading. [`UpdateError::TooManyElements`] if it
-/// has more blocks than anybody writes at once. [`UpdateError::TooLarge`] with the limit of a whole document if the update is
-/// larger than that, and with the limit of a part if something in it cannot be cut: one value, embed, format, binary or
-/// name. [`accept`](crate::accept()) leaves such a thing out instead.
+/// - The parsing errors of [`admit`](crate::admit).
+/// - [`UpdateError::TooManyElements`] if the update has implausibly many blocks.
+/// - [`UpdateError::TooLarge`] with the document limit if the update is larger than a document may be.
+/// - [`UpdateError::TooLarge`] with the part limit if a single value, embed, format, binary or name does not fit in a
+///   part. [`accept`](crate::accept()) omits such an element instead.
 pub fn split(update: &Bytes, max_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_to(update, Sizes { usual: max_bytes, largest: max_bytes })
 }
 
-/// [`split`], but what cannot be cut to `usual_bytes` has a larger part to itself, up to the limit of an update.
+/// Like [`split`], but an indivisible element above `usual_bytes` gets its own larger part, up to the maximum update
+/// size.
 pub fn split_around(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_to(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
 }
@@ -40,7 +42,7 @@ fn split_to(update: &Bytes, sizes: Sizes) -> Result<Vec<Bytes>, UpdateError> {
     if update.len() <= sizes.usual {
         match survey_nesting(update, Bounds::UPDATE) {
             Ok(_) => return Ok(vec![update.clone()]),
-            // Its parts have fewer.
+            // Splitting reduces the number of clients per update.
             Err(UpdateError::TooManyClients { .. }) => {}
             Err(error) => return Err(error),
         }

@@ -1,26 +1,26 @@
-//! Gives yrs the stack that nested types take.
+//! Runs yrs on a stack large enough for deeply nested types.
 //!
-//! yrs deletes, collects and prints a nested type by calling itself for what is inside it. A thread's 2 MiB are enough for
-//! some hundred levels; documents have up to [`MAX_NESTED_TYPES`]. The stack is only reserved: what a document does not need
-//! is never touched.
+//! yrs deletes, collects and prints nested types recursively. A thread's 2 MiB suffice for a few hundred levels, but
+//! documents have up to [`MAX_NESTED_TYPES`]. The larger stack is only reserved; unused pages are never touched.
 
 use crate::places::MAX_NESTED_TYPES;
 
-/// Levels that every thread has stack for.
+/// Nesting depth that fits on a normal thread stack.
 const LEVELS_OF_A_THREAD: usize = 256;
-/// Most bytes of stack that one level takes. Measured without optimization; a test holds the deepest document against it.
+/// Maximum stack use per nesting level, measured in an unoptimized build. A test checks it with a document of maximum
+/// depth.
 const LEVEL_BYTES: usize = 4 << 10;
 const STACK_BYTES: usize = MAX_NESTED_TYPES * LEVEL_BYTES;
-/// What the caller's frames may take beside it.
+/// Additional stack for the caller's own frames.
 const AROUND_BYTES: usize = 256 << 10;
 
-/// Runs work on the stack that the deepest document takes. For callers that print or drop the JSON of a document, which is
-/// nested as deep: serde_json recurses too.
+/// Runs `work` on a stack large enough for the deepest document. Use it to print or drop a document's JSON, because
+/// serde_json recurses too.
 pub fn with_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(STACK_BYTES, STACK_BYTES + AROUND_BYTES, work)
 }
 
-/// Runs work on a document that is nested so deep.
+/// Runs `work` with enough stack for a document nested `levels` deep.
 pub fn for_levels<T>(levels: usize, work: impl FnOnce() -> T) -> T {
     if levels <= LEVELS_OF_A_THREAD { work() } else { with_stack(work) }
 }

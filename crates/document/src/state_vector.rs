@@ -1,4 +1,4 @@
-//! State vectors as Yjs v1 bytes: the clock up to which each client is known.
+//! Encodes and decodes state vectors (the known clock of each client) in the Yjs v1 format.
 
 use bytes::Bytes;
 use conclave_types::{Clocks, UpdateClocks, YjsClient};
@@ -6,7 +6,7 @@ use conclave_types::{Clocks, UpdateClocks, YjsClient};
 use crate::admission::UpdateError;
 use crate::structure::{MAX_CLOCK, cursor::Cursor};
 
-/// Why bytes are no state vector.
+/// The reason why a state vector is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VectorError {
     #[error("state vector is malformed: {0}")]
@@ -15,11 +15,11 @@ pub enum VectorError {
     RepeatedClient { client: YjsClient },
 }
 
-/// Fewest bytes of an entry: client and clock.
+/// Minimum size of an entry: one byte each for client and clock.
 const MIN_ENTRY_BYTES: u64 = 2;
 
-/// Reads a state vector. What it declares is held against its bytes before anything is reserved. No bytes at all are
-/// nobody's vector, and an error.
+/// Decodes a state vector. Checks the declared count against the input length before allocating. Empty input is an
+/// error.
 pub fn decode_state_vector(bytes: &[u8]) -> Result<Clocks, VectorError> {
     let mut cursor = Cursor::new(bytes);
     let mut clocks = Clocks::new();
@@ -56,8 +56,8 @@ pub fn encode_state_vector(clocks: &Clocks) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// Whether who knows `clocks` lacks nothing of an update. Clocks do not show deletions, so one that deletes is never
-/// covered.
+/// True if a client with the state vector `clocks` already has the whole update. Always false for an update with
+/// deletions, because clocks do not show deletions.
 pub fn covers(clocks: &Clocks, added: &UpdateClocks) -> bool {
     let known = |client: &YjsClient| clocks.get(client).copied().unwrap_or_default();
     !added.deletes && added.added.iter().all(|added| added.to <= known(&added.client))
@@ -71,7 +71,7 @@ pub(crate) fn write_number(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number as u8);
 }
 
-/// Bytes that [`write_number`] writes.
+/// Returns the number of bytes that [`write_number`] writes for `number`.
 pub(crate) fn number_len(number: u64) -> usize {
     (u64::BITS - (number | 1).leading_zeros()).div_ceil(7) as usize
 }
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn declared_clients_are_held_against_the_bytes() {
-        // 2^27 clients in six bytes, for which yrs reserves 264 MB.
+        // These six bytes declare 2^27 clients, for which yrs would reserve 264 MB.
         let error = decode_state_vector(&[0x80, 0x80, 0x80, 0x40, 1, 1]);
         assert_eq!(error, Err(VectorError::Malformed(UpdateError::Count { declared: 1 << 27 })));
     }

@@ -1,9 +1,8 @@
-//! Hands an update to yrs in steps, when it is of many clients.
+//! Splits an update with many clients into single-client updates before yrs applies it.
 //!
-//! yrs takes the sections of an update as they come, puts aside what has to wait, and calls itself for each section that
-//! it finds used up: 10,000 clients who build on each other overflow half a MiB of stack. Our parser knows an order in
-//! which nobody waits, and a section can be cut between any two blocks, so such an update is cut into pieces of one
-//! client each.
+//! yrs reads sections in encoded order, defers blocks with missing dependencies, and recurses for each exhausted
+//! section: 10,000 clients that depend on each other overflow a 0.5 MiB stack. Our parser computes a causal order, and
+//! a section can be split between any two blocks, so yrs never has to defer a block.
 
 use conclave_types::{AddedClocks, YjsClient};
 use yrs::Update;
@@ -16,10 +15,10 @@ use crate::load::DocumentError;
 use crate::state_vector::write_number;
 use crate::structure::{self, Block, Bounds, Visitor};
 
-/// Most clients of an update that is handed over whole, so the deepest that yrs calls itself for them.
+/// Maximum number of clients in an update that yrs gets unsplit. Bounds the recursion depth in yrs.
 const MAX_CLIENTS_AT_ONCE: usize = 64;
 
-/// Has yrs read an update; to be applied one after the other.
+/// Decodes an update into one or more yrs updates, which must be applied in order.
 pub fn decode(update: &[u8], survey: &Survey) -> Result<Vec<Update>, DocumentError> {
     let decoded = if survey.clocks.added.len() <= MAX_CLIENTS_AT_ONCE {
         guard::catch(|| Update::decode_v1(update).map(|update| vec![update]))?
@@ -30,7 +29,7 @@ pub fn decode(update: &[u8], survey: &Survey) -> Result<Vec<Update>, DocumentErr
     decoded.map_err(|error| DocumentError::Unreadable(error.to_string()))
 }
 
-/// An update for each step, and one that deletes.
+/// Returns one update per step, followed by one update with the delete set.
 fn cut(update: &[u8], steps: &[AddedClocks]) -> Result<Vec<Vec<u8>>, UpdateError> {
     let mut spans = Spans::default();
     structure::walk(update, Bounds::DOCUMENT, &mut spans)?;
@@ -53,7 +52,7 @@ fn cut(update: &[u8], steps: &[AddedClocks]) -> Result<Vec<Vec<u8>>, UpdateError
     Ok(pieces)
 }
 
-/// Where the blocks of an update are.
+/// The byte offsets of an update's blocks and delete set.
 #[derive(Default)]
 struct Spans {
     blocks: Vec<Span>,

@@ -1,7 +1,8 @@
-//! The grammar of a Yjs v1 update, read front to back without recursion and without memory of its own.
+//! Parses a Yjs v1 update in one pass, without recursion or allocation.
 //!
-//! An update is sections of blocks, one section a client, and ranges of deleted clocks. Everything that Yjs or yrs would
-//! never write is refused, and so is what the two read differently: what is relayed must mean the same to all.
+//! An update consists of one section of blocks per client, followed by the delete set. The parser rejects anything that
+//! Yjs or yrs would never write, and anything that they interpret differently: a relayed update must mean the same to
+//! every client.
 
 mod content;
 pub mod cursor;
@@ -14,37 +15,37 @@ use crate::admission::UpdateError;
 use crate::state_vector::write_number;
 use cursor::Cursor;
 
-/// End of the clocks of one client. Yjs counts to 2^53, yrs in 32 bits of which it compares 31.
+/// Maximum clock of a client. Yjs allows 2^53, but yrs stores 32 bits and compares only 31.
 pub const MAX_CLOCK: u64 = i32::MAX as u64;
 
-/// Fewest bytes of a section (number of blocks, client, clock, one block), a block, and a client's and one range of clocks
-/// among the deleted: what declared counts are held against.
+/// Minimum encoded sizes, used to check declared counts against the input length: of a section (block count, client,
+/// clock, one block), of a block, of a client's entry in the delete set, and of one deleted range.
 const MIN_SECTION_BYTES: u64 = 5;
 const MIN_BLOCK_BYTES: u64 = 2;
 const MIN_DELETED_BYTES: u64 = 4;
 const MIN_RANGE_BYTES: u64 = 2;
 
-/// How large a piece may be.
+/// Size limits for parsing an update.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
     bytes: usize,
     clients: usize,
-    /// Blocks, and deleted ranges.
+    /// Maximum total number of blocks and deleted ranges.
     elements: usize,
 }
 
-/// Most blocks and deleted ranges of a message that is larger than an update. What is remembered of each takes ten times
-/// its bytes, and nobody writes so many while they are away: a recorded paper of 260,000 edits has 12,000.
+/// Maximum number of blocks and deleted ranges in a message that is larger than one update. Tracking each takes ten
+/// times its encoded size. Real offline edits have far fewer: a recorded trace of 260,000 edits has 12,000.
 const MAX_MESSAGE_ELEMENTS: usize = 1 << 20;
 
 impl Bounds {
-    /// One update as a client sends it.
+    /// Limits for a single update from a client.
     pub const UPDATE: Self = Self { bytes: MAX_UPDATE_BYTES, clients: MAX_UPDATE_CLIENTS, elements: usize::MAX };
-    /// What a client sends at once and is cut into updates.
+    /// Limits for a client message that will be split into updates.
     pub const MESSAGE: Self =
         Self { bytes: MAX_DOCUMENT_BYTES as usize, clients: usize::MAX, elements: MAX_MESSAGE_ELEMENTS };
-    /// A piece of a stored document: it grew from many updates, each with clients of its own. Admission limits how far a
-    /// document grows; what is stored is read, whatever its size.
+    /// No limits, for the stored base and updates of a document. Admission limits a document's growth, and stored data
+    /// must always be readable.
     pub const DOCUMENT: Self = Self { bytes: usize::MAX, clients: usize::MAX, elements: usize::MAX };
 
     pub fn allow_clients(self, clients: usize) -> Result<(), UpdateError> {
@@ -54,7 +55,7 @@ impl Bounds {
         Ok(())
     }
 
-    /// Takes so many off what there may be.
+    /// Subtracts `declared` from the remaining element limit, or fails if the limit is exceeded.
     fn take_elements(&mut self, declared: u64) -> Result<(), UpdateError> {
         let left = usize::try_from(declared).ok().and_then(|declared| self.elements.checked_sub(declared));
         self.elements = left.ok_or(UpdateError::TooManyElements { limit: MAX_MESSAGE_ELEMENTS })?;
@@ -62,28 +63,28 @@ impl Bounds {
     }
 }
 
-/// One clock of one client: the name of one inserted element.
+/// The Yjs id of an inserted element: a client and a clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id {
     pub client: YjsClient,
     pub clock: u64,
 }
 
-/// What a block hangs on.
+/// The position of a block, as its update encodes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// Collected: it has no place any more.
+    /// The block is garbage-collected and has no position.
     Gone,
-    /// In the root type of this name, told by its bytes in the update; perhaps under a key.
+    /// The parent is a root type. `name` is the byte range of its name in the update; `keyed` is true for a map entry.
     Root { name: (usize, usize), keyed: bool },
-    /// In the nested type that the element `parent` is, perhaps under a key.
+    /// The parent is the nested type `parent`. `keyed` is true for a map entry.
     Inside { parent: Id, keyed: bool },
-    /// Beside other elements, in whatever they are in.
+    /// The block is next to these neighbours and has the same parent.
     Beside { left: Option<Id>, right: Option<Id> },
 }
 
 impl Place {
-    /// The elements that must be there before the block.
+    /// Returns the elements that the block depends on.
     pub fn needs(&self) -> impl Iterator<Item = Id> {
         let (first, second) = match *self {
             Self::Gone | Self::Root { .. } => (None, None),
@@ -102,42 +103,42 @@ pub struct Block {
     pub len: u64,
     pub place: Place,
     pub content: Content,
-    /// Its bytes in the update.
+    /// Byte range of the block in the update.
     pub bytes: (usize, usize),
 }
 
-/// What a block's content means to others.
+/// The kind of a block's content, as far as it affects other blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content {
-    /// Others may be inside it.
+    /// A shared type, which can contain other elements.
     Type,
     Subdocument,
-    /// Only clocks are left of it.
+    /// Deleted content, of which only the clocks remain.
     Deleted,
     Plain,
 }
 
-/// Who is told what an update holds, in its order.
+/// Receives the contents of an update from [`walk`], in encoded order.
 pub trait Visitor {
     fn block(&mut self, block: &Block) -> Result<(), UpdateError>;
-    /// A block that can be read and may not be stored.
+    /// Called for a block that is well-formed but must not be stored.
     fn flawed(&mut self, _block: &Block, flaw: UpdateError) -> Result<(), UpdateError> {
         Err(flaw)
     }
-    /// Clocks that the writer lacks itself: Yjs writes a Skip for them.
+    /// Called for a Skip block, which Yjs writes for clocks that the sender is missing.
     fn hole(&mut self, client: YjsClient, _from: u64, _to: u64) -> Result<(), UpdateError> {
         Err(UpdateError::Hole { client })
     }
-    /// The end of one client's blocks.
+    /// Called after the last block of a client.
     fn section(&mut self, client: YjsClient, from: u64, to: u64);
-    /// All blocks are told; what is deleted is in the bytes from `at` on.
+    /// Called after all blocks. The delete set starts at byte offset `at`.
     fn deletions(&mut self, _at: usize) {}
-    /// A client of whom clocks are deleted; its ranges follow.
+    /// Called for each client in the delete set, before its ranges.
     fn deleted_client(&mut self, _client: YjsClient) {}
     fn deleted(&mut self, _client: YjsClient, _from: u64, _to: u64) {}
 }
 
-/// Reads an update to its end.
+/// Parses a whole update and passes its contents to `visitor`.
 pub fn walk(update: &[u8], mut bounds: Bounds, visitor: &mut impl Visitor) -> Result<(), UpdateError> {
     if update.len() > bounds.bytes {
         return Err(UpdateError::TooLarge { bytes: update.len(), limit: bounds.bytes });
@@ -156,7 +157,7 @@ pub fn walk(update: &[u8], mut bounds: Bounds, visitor: &mut impl Visitor) -> Re
     }
 }
 
-/// Reads one block again, where [`walk`] has told of it.
+/// Parses one block again, at a position that [`walk`] reported.
 pub fn block_at(update: &[u8], position: usize, client: YjsClient, clock: u64) -> Result<Block, UpdateError> {
     match read_block(&mut Cursor::at(update, position), client, clock)? {
         (block, None) => Ok(block),
@@ -164,7 +165,7 @@ pub fn block_at(update: &[u8], position: usize, client: YjsClient, clock: u64) -
     }
 }
 
-/// The same block, said to be beside other elements than it was.
+/// Re-encodes a block with different neighbours.
 pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Result<Vec<u8>, UpdateError> {
     let (begin, end) = block.bytes;
     let mut cursor = Cursor::at(update, begin);
@@ -179,7 +180,7 @@ pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Resul
     Ok(bytes)
 }
 
-/// The same block collected where it stands: only its clocks are left.
+/// Re-encodes a block as deleted content, keeping its position and clocks.
 pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     let begin = block.bytes.0;
     let mut cursor = Cursor::at(update, begin);
@@ -191,7 +192,7 @@ pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     Ok(bytes)
 }
 
-/// Of a block that is text and stands under no key: what is written before the text's length, and the text.
+/// Returns the header bytes and the text of a string block. Returns `None` for other content and for map entries.
 pub fn text_of<'a>(update: &'a [u8], block: &Block) -> Option<(&'a [u8], &'a str)> {
     let mut cursor = Cursor::at(update, block.bytes.0);
     let info = cursor.byte().ok()?;
@@ -237,7 +238,7 @@ fn section(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visi
     Ok(())
 }
 
-/// The info byte: which content, and what is said of its place.
+/// Bits of a block's info byte: the content kind, and flags for the position fields that follow.
 const CONTENT_BITS: u8 = 0b0001_1111;
 const HAS_KEY: u8 = 0b0010_0000;
 const HAS_RIGHT: u8 = 0b0100_0000;
@@ -245,7 +246,7 @@ const HAS_LEFT: u8 = 0b1000_0000;
 const COLLECTED: u8 = 0;
 const SKIP: u8 = 10;
 
-/// A block, and why it may not be stored.
+/// Parses a block. Also returns the reason, if any, why the block must not be stored.
 fn read_block(
     cursor: &mut Cursor<'_>,
     client: YjsClient,
@@ -259,7 +260,7 @@ fn read_block(
     Ok((Block { client, clock, len, place, content, bytes: (begin, cursor.position()) }, flaw))
 }
 
-/// An element beside others takes parent and key from them; only the first of a type says where it is.
+/// Parses a block's position. Parent and key are encoded only if the block has no neighbours to inherit them from.
 fn place(cursor: &mut Cursor<'_>, info: u8) -> Result<Place, UpdateError> {
     if info & (HAS_LEFT | HAS_RIGHT) != 0 {
         let left = if info & HAS_LEFT != 0 { Some(id(cursor)?) } else { None };
@@ -309,7 +310,7 @@ fn deleted(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visi
     Ok(())
 }
 
-/// Where a range of clocks ends.
+/// Returns the end of a clock range. Fails if the range is empty or exceeds `MAX_CLOCK`.
 fn end(clock: u64, len: u64) -> Result<u64, UpdateError> {
     match clock.checked_add(len) {
         _ if len == 0 => Err(UpdateError::Empty),

@@ -1,7 +1,7 @@
-//! A document as JSON, for people and tools that do not speak Yjs.
+//! Renders a document as JSON, for users and tools without a Yjs library.
 //!
-//! Updates do not say what kind a root type is, so it is told by what it holds ([`root`]). Nested types do say it. Depth is
-//! bounded before anything here recurses: shared types by `MAX_NESTED_TYPES`, values by `MAX_UPDATE_NESTING`.
+//! Updates do not record the kind of a root type, so it is inferred from the content ([`root`]). Nested types do record
+//! their kind. The recursion is bounded by `MAX_NESTED_TYPES` for shared types and by `MAX_UPDATE_NESTING` for values.
 
 pub mod number;
 
@@ -19,13 +19,13 @@ use yrs::{
 use crate::emptied::maps;
 use crate::load::{DocumentError, Pieces};
 
-/// A document as an object with an entry a root type.
+/// Returns the document as a JSON object with one entry per root type.
 ///
-/// A map becomes an object, an array an array, text a string and XML a string of it; a root type with both keys and
-/// elements becomes `{"attributes": …, "children": …}`. What is embedded in text is left out. Bytes become base64, a
-/// subdocument `{"guid": …}`, and what JSON does not know (`undefined`, numbers that are not finite) null.
+/// A map becomes an object, an array an array, and text and XML become strings. A root type with both keys and elements
+/// becomes `{"attributes": …, "children": …}`. Embeds in text are omitted. Bytes become base64, a subdocument becomes
+/// `{"guid": …}`, and `undefined` and non-finite numbers become null.
 ///
-/// A root type that was emptied is `{}` if it was a map, else `[]`.
+/// An emptied root type is `{}` if it was a map, and `[]` otherwise.
 pub fn to_json(base: Option<&[u8]>, tail: &[Bytes]) -> Result<Value, DocumentError> {
     let loaded = Pieces::read(base, tail)?.load(|_| ())?;
     let mut object = loaded.read(|txn| {
@@ -47,7 +47,8 @@ fn is_empty_array(value: &Value) -> bool {
     value.as_array().is_some_and(Vec::is_empty)
 }
 
-/// What a root type holds tells its kind: keys a map, strings a text, XML nodes XML, anything else an array.
+/// Renders a root type and infers its kind from its content: keys mean a map, strings a text, XML nodes XML, and
+/// anything else an array.
 pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let map = MapRef::from(branch);
     if map.len(txn) == 0 {
@@ -65,7 +66,7 @@ pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
 
 fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let text = TextRef::from(branch);
-    // Of an array's elements this sees types and embedded values alone.
+    // For a real array, `diff` returns only nested types and embeds.
     let pieces = text.diff(txn, YChange::identity);
     if pieces.iter().any(|piece| is_text(&piece.insert)) {
         Value::String(text.get_string(txn))
@@ -78,7 +79,7 @@ fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// Whether a piece of a sequence is characters, or a value embedded between characters.
+/// True if a piece of a sequence is a string or an embed.
 pub fn is_text(piece: &Out) -> bool {
     matches!(piece, Out::Any(_))
 }
@@ -101,13 +102,13 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// One that holds text, which no editor writes, is shown as such: yrs never comes to the end of an array in which a
-/// character takes two clocks.
+/// Renders a nested array. An array that contains text, which no editor writes, is rendered as a string, because yrs
+/// loops forever when it iterates over a surrogate pair.
 fn nested_array(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }
 
-/// Whether a nested array is shown as one.
+/// True if a nested array is rendered as a JSON array, that is, if it contains no text or XML.
 pub fn is_list(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
     let pieces = TextRef::from(BranchPtr::from(elements.as_ref())).diff(txn, YChange::identity);
     !pieces.iter().any(|piece| is_text(&piece.insert) || is_xml(&piece.insert))
@@ -139,7 +140,7 @@ fn xml(node: XmlOut, txn: &impl ReadTxn) -> Value {
     Value::String(text)
 }
 
-/// As Yjs prints it: attributes by name, nothing escaped.
+/// Prints XML as Yjs does: attributes sorted by name, and no escaping.
 fn write_xml(node: XmlOut, txn: &impl ReadTxn, text: &mut String) {
     match node {
         XmlOut::Element(element) => write_element(&element, txn, text),

@@ -1,11 +1,11 @@
-//! A document with subdocuments is freed like any other: in yrs they hold the document that holds them.
+//! Tests that a document with subdocuments does not leak, although yrs subdocuments reference their parent.
 
 use bytes::Bytes;
 use conclave_document::{Replica, admit, compact, to_json};
 use conclave_types::{Clocks, YjsClient};
 use yrs::{Array, Doc, ReadTxn, StateVector, Text, Transact, WriteTxn};
 
-/// Memory of the process, in bytes.
+/// Returns the resident memory of this process in bytes.
 fn resident() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").expect("Linux");
     let resident = pages.split(' ').nth(1).and_then(|pages| pages.parse::<usize>().ok());

@@ -1,10 +1,11 @@
-//! Reduces an update to the blocks that have all that they build on, and of which each may be stored.
+//! Reduces an update to the storable blocks whose dependencies are all present.
 //!
-//! An editor that once lost an update keeps what followed it as pending, and Yjs puts that into each of its answers: with
-//! a Skip for the lost clocks, or without a word where the lost ones would come first. What lies behind such a hole, and
-//! what other clients built on it, waits until the hole is filled.
+//! An editor that missed an update keeps later updates as pending, and Yjs includes them in each of its replies. The
+//! missing clocks appear as a Skip block, or are simply omitted if they would come first. Blocks after such a gap, and
+//! other clients' blocks that depend on them, cannot be applied until the gap is filled.
 //!
-//! Elements that may not be stored become deleted ones with the same clocks, so that what follows them can be applied.
+//! Elements that cannot be stored are replaced by deleted elements with the same clocks, so that later blocks still
+//! apply.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,12 +19,12 @@ use crate::state_vector::write_number;
 use crate::structure::cut::{LeftOut, Rest};
 use crate::structure::{Block, Bounds, Id, Visitor, walk};
 
-/// What is left of an update.
+/// An update reduced to the blocks that can be applied.
 #[derive(Debug)]
 pub struct Founded<'a> {
     pub update: Bytes,
     pub flawed: Vec<Flawed<'a>>,
-    /// What has to be there before more of the update can be applied: the next clocks that are missing, one a client.
+    /// The next missing clocks, one per client, that are needed to apply more of the update.
     pub missing: Vec<RequiredClock>,
 }
 
@@ -31,13 +32,13 @@ pub struct Founded<'a> {
 #[derive(Debug)]
 pub struct Flawed<'a> {
     pub clocks: AddedClocks,
-    /// Their content begins so.
+    /// The beginning of the elements' encoded content.
     pub content: &'a [u8],
     pub reason: UpdateError,
 }
 
-/// Reduces `update`. `known` are the clocks of the document that it is for; without them all is taken to be there that the
-/// update does not bring itself.
+/// Reduces `update` to the blocks that can be applied. `known` is the target document's state vector. If `known` is
+/// `None`, all dependencies outside the update are assumed to be present.
 pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<'a>, UpdateError> {
     let mut outline = Outline::default();
     walk(update, Bounds::MESSAGE, &mut outline)?;
@@ -45,7 +46,7 @@ pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<
     let mut reach = Reach::new(runs, known)?;
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
-    // A hole at either end of a client's blocks is between no runs.
+    // A gap before the first or after the last block of a client does not split a run, so check `has_holes` too.
     if !is_flawed && !has_holes && deletes_all && reach.takes_all() {
         return Ok(Founded { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
@@ -65,16 +66,16 @@ pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<
     Ok(Founded { update: bytes.into(), flawed, missing })
 }
 
-/// What an update has, without its content.
+/// The clock ranges and dependencies of an update, without its content.
 #[derive(Default)]
 struct Outline {
-    /// Clocks without a hole between them; of a client in order.
+    /// Contiguous clock ranges, in ascending order for each client.
     runs: Vec<AddedClocks>,
     links: Vec<Link>,
     deleted: Vec<AddedClocks>,
     has_holes: bool,
     is_flawed: bool,
-    /// Where the open run begins.
+    /// First clock of the run that is being read.
     from: Option<u64>,
 }
 
@@ -115,18 +116,18 @@ impl Visitor for Outline {
     }
 }
 
-/// How far the clocks of each client go once the update is applied.
+/// The clock that each client reaches once the update is applied.
 struct Reach<'a> {
     known: Option<&'a Clocks>,
     clients: BTreeMap<YjsClient, Reached>,
-    /// Elements that are neither known nor brought.
+    /// Required elements that are neither in the document nor in the update.
     lacking: Vec<Id>,
 }
 
 struct Reached {
-    /// All that the update has of the client.
+    /// All clock ranges of this client in the update.
     runs: Vec<AddedClocks>,
-    /// The clocks that are taken; none if they are equal.
+    /// The accepted clocks are `from..to`, which may be empty.
     from: u64,
     to: u64,
 }
@@ -144,7 +145,7 @@ impl<'a> Reach<'a> {
         for (client, reached) in &mut clients {
             let known = known.map(|known| known.get(client).copied().unwrap_or_default());
             let next = match known {
-                // Of what is known already no run is taken but the last.
+                // Among the runs that start within the known clocks, only the last can be accepted.
                 Some(known) => reached.runs.iter().rfind(|run| run.from <= known),
                 None => reached.runs.first(),
             };
@@ -158,7 +159,7 @@ impl<'a> Reach<'a> {
         self.known.and_then(|known| known.get(&client)).copied().unwrap_or_default()
     }
 
-    /// The clock up to which a client's elements are there.
+    /// Returns the clock up to which the client's elements are available.
     fn end(&self, client: YjsClient) -> u64 {
         match (self.clients.get(&client), self.known) {
             (Some(reached), None) if reached.runs.last().is_some_and(|last| reached.to < last.to) => reached.to,
@@ -167,7 +168,7 @@ impl<'a> Reach<'a> {
         }
     }
 
-    /// Takes of each client only what comes before its first block that lacks something. Each link is looked at once.
+    /// Cuts each client's accepted range at its first block with a missing dependency. Visits each link once.
     fn settle(&mut self, mut links: Vec<Link>) {
         links.sort_unstable_by_key(|link| (link.on.client, Reverse(link.on.clock)));
         let mut next: BTreeMap<YjsClient, (usize, usize)> = BTreeMap::new();
@@ -208,13 +209,13 @@ impl<'a> Reach<'a> {
             .is_some_and(|reached| (reached.from..reached.to).contains(&block.clock) && block.clock + block.len > known)
     }
 
-    /// What is missing first of each client; `others` are elements that are lacking too. What the update has behind a hole
-    /// is not missing: the hole is.
+    /// Returns the first missing clock of each client. `others` lists further missing elements. For blocks after a gap,
+    /// only the gap is reported as missing.
     fn missing(&self, others: impl Iterator<Item = Id>) -> Vec<RequiredClock> {
         let holes = self.clients.iter().filter_map(|(client, reached)| {
             let end = reached.to.max(self.known(*client));
             let behind = reached.runs.iter().find(|run| run.from > end)?;
-            // A run that was shortened waits for others.
+            // A shortened run waits for another client's clocks, so do not report the gap after it.
             let is_whole = reached.runs.iter().all(|run| run.to <= end || run.from > end);
             is_whole.then_some(RequiredClock { client: *client, clock: behind.from })
         });
@@ -232,7 +233,7 @@ impl<'a> Reach<'a> {
     }
 }
 
-/// Copies the blocks that are taken.
+/// Visitor that copies the accepted blocks.
 struct Copying<'a, 'b> {
     update: &'a [u8],
     reach: &'b Reach<'b>,
@@ -272,8 +273,8 @@ impl Visitor for Copying<'_, '_> {
         Ok(())
     }
 
-    /// Yjs makes one block of all values that a client has put one behind the other. The others are kept: those that the
-    /// room holds already, too.
+    /// Replaces only the unstorable values of the block, since Yjs merges a client's consecutive values into one block.
+    /// The other values are kept, including those that the room already has.
     fn flawed(&mut self, block: &Block, reason: UpdateError) -> Result<(), UpdateError> {
         if !self.reach.takes(block) {
             return Ok(());

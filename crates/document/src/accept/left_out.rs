@@ -1,4 +1,4 @@
-//! Names what was left out of an update, for the people who wrote it.
+//! Builds human-readable descriptions of the elements that were left out of an update.
 
 use std::fmt;
 
@@ -14,11 +14,12 @@ use crate::structure::{Block, Bounds, Id, Place, Visitor, walk};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
     pub clocks: AddedClocks,
-    /// "a picture", "a file", "a value".
+    /// The kind of content: "a picture", "a file" or "a value".
     pub what: &'static str,
-    /// The root type that it was in, if the update says it: not if it stands beside what the room had. A long name is cut.
+    /// Name of the root type that contained the elements, truncated if long. `None` if the update does not reveal it,
+    /// as when the elements were inserted next to existing content.
     pub root: Option<String>,
-    /// Why. [`UpdateError::TooLarge`] has its bytes and the limit.
+    /// The reason for leaving the elements out. [`UpdateError::TooLarge`] includes their size and the limit.
     pub reason: UpdateError,
 }
 
@@ -42,7 +43,7 @@ impl fmt::Display for LeftOut {
     }
 }
 
-/// Bytes as people read them, rounded up: what is over a limit never reads like it.
+/// A byte count in human-readable form. Rounded up, so that a size above a limit never prints the same as the limit.
 struct Size(usize);
 
 impl fmt::Display for Size {
@@ -61,7 +62,7 @@ impl fmt::Display for Size {
     }
 }
 
-/// Most bytes that are told of a root type's name. It can be as long as an update, and many parts can be in it.
+/// Maximum reported length of a root type's name. A name can be as long as an update, and is repeated for each part.
 const MAX_ROOT_BYTES: usize = 64;
 
 fn shortened(name: &str) -> String {
@@ -69,10 +70,10 @@ fn shortened(name: &str) -> String {
     if end < name.len() { format!("{}…", &name[..end]) } else { name.to_owned() }
 }
 
-/// Finds out where elements of an update are.
+/// Finds the root type that contains an element of an update.
 pub struct Finder<'a> {
     update: &'a [u8],
-    /// By client and clock; read when it is first needed.
+    /// The update's blocks, sorted by client and clock. Built on first use.
     places: Option<Vec<Known>>,
     steps: usize,
 }
@@ -83,7 +84,8 @@ struct Known {
     place: Place,
 }
 
-/// Elements that are looked at to name all that was left out of one update. Names only help; past this they are left out.
+/// Maximum number of elements visited per update to find root names. The names are only informative, and are omitted
+/// beyond this limit.
 const MAX_STEPS: usize = 1 << 20;
 
 impl<'a> Finder<'a> {
@@ -114,7 +116,7 @@ impl<'a> Finder<'a> {
         let update = self.update;
         let places = self.places.get_or_insert_with(|| {
             let mut index = Index::default();
-            // What cannot be read has been refused before.
+            // Malformed updates have already been rejected, so the error can be ignored.
             let _ = walk(update, Bounds::MESSAGE, &mut index);
             index.0.sort_unstable_by_key(|known| known.at);
             index.0
@@ -160,7 +162,7 @@ impl Visitor for Index {
     fn section(&mut self, _: YjsClient, _: u64, _: u64) {}
 }
 
-/// What people call content that begins so.
+/// Guesses a human-readable kind of content from its first bytes.
 fn what(content: &[u8]) -> &'static str {
     const LOOKED_AT_BYTES: usize = 512;
     const PICTURES: [&[u8]; 5] = [b"data:image/", b"\x89PNG", b"\xff\xd8\xff", b"GIF8", b"WEBP"];

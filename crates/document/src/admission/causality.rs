@@ -1,14 +1,14 @@
-//! The order in which the blocks of an update can be applied.
+//! Sorts the blocks of an update into causal order.
 //!
-//! A client's blocks are applied in the order of its clocks; a block may have to wait for another client's. Clients that
-//! wait for each other in a circle would be set aside by yrs as pending for ever, so such an update is refused.
+//! A client's blocks are applied in clock order, and a block may depend on another client's block. An update with
+//! cyclic dependencies is rejected, because yrs would keep it pending forever.
 
 use conclave_types::AddedClocks;
 
 use super::UpdateError;
 use crate::structure::Id;
 
-/// The block at clock `at` of a section needs an element of another client.
+/// A dependency: the block at clock `at` of a section needs an element of another client.
 #[derive(Debug, Clone, Copy)]
 pub struct Link {
     pub section: usize,
@@ -24,7 +24,8 @@ pub struct Step {
     pub to: u64,
 }
 
-/// All blocks, each after those that it needs. `links` are in the order of sections and clocks; each is taken once.
+/// Returns all blocks, each after its dependencies. `links` must be sorted by section and clock. Each link is visited
+/// once.
 pub fn order(sections: &[AddedClocks], links: &[Link]) -> Result<Vec<Step>, UpdateError> {
     let mut order = Order::new(sections, links);
     (0..sections.len()).try_for_each(|section| order.finish(section))?;
@@ -34,9 +35,9 @@ pub fn order(sections: &[AddedClocks], links: &[Link]) -> Result<Vec<Step>, Upda
 struct Order<'a> {
     sections: &'a [AddedClocks],
     links: &'a [Link],
-    /// Section numbers by client.
+    /// Section indexes, sorted by client.
     by_client: Vec<usize>,
-    /// For each section its first link that is not known to be satisfied, and the end of its links.
+    /// For each section, the index of its first unresolved link and the end index of its links.
     next: Vec<(usize, usize)>,
     /// The clock up to which each section is applied.
     applied: Vec<u64>,
@@ -60,7 +61,8 @@ impl<'a> Order<'a> {
         Self { sections, links, by_client, next, applied, waiting, steps: Vec::with_capacity(sections.len()) }
     }
 
-    /// Applies a section to its end, and of others as much as it waits for: depth first, on a stack of our own.
+    /// Applies a whole section, and the parts of other sections that it depends on. Depth-first, with an explicit
+    /// stack.
     fn finish(&mut self, section: usize) -> Result<(), UpdateError> {
         let mut stack = vec![(section, self.sections[section].to)];
         self.waiting[section] = true;
@@ -82,7 +84,8 @@ impl<'a> Order<'a> {
         Ok(())
     }
 
-    /// Applies at least up to the block that holds the clock `until`; or says which section's clock stands in the way.
+    /// Applies the section at least up to the block containing clock `until`, or returns the section and clock that
+    /// block it.
     fn advance(&mut self, section: usize, until: u64) -> Option<(usize, u64)> {
         let (mut at, end) = self.next[section];
         let mut missing = None;

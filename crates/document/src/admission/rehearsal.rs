@@ -1,8 +1,8 @@
-//! Applies a small update to a made-up document before it is stored.
+//! Applies a small update to a synthetic document as a trial before the update is stored.
 //!
-//! The document that the update is for is not at hand, so one is made that holds exactly what the update builds on: types
-//! where it has parents, deleted elements for all else. This finds what yrs cannot apply or encode whatever the document
-//! is. What depends on the document's content is not found: such an update fails when the document is read.
+//! The real document is not loaded here, so the trial builds a stub with exactly the update's dependencies: types for
+//! its parents, and deleted elements for everything else. This catches updates that yrs cannot apply or encode for any
+//! document. Errors that depend on the document's content only show when the document is read.
 
 use std::borrow::Cow;
 
@@ -16,8 +16,8 @@ use crate::load::{DocumentError, Loaded};
 use crate::places::Places;
 use crate::structure::Bounds;
 
-/// Largest update that is rehearsed. Edits of people are smaller; larger ones are whole documents and pasted text, where
-/// the cost would be felt.
+/// Maximum size of an update that gets a trial run. Human edits are smaller. Larger updates are whole documents or
+/// pasted text, for which the trial would be too slow.
 const MAX_REHEARSED_BYTES: usize = 4 << 10;
 
 pub fn rehearse(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
@@ -43,7 +43,7 @@ pub fn rehearse(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), U
     if complete { Ok(()) } else { Err(UpdateError::Inapplicable("clocks are lost".to_owned())) }
 }
 
-/// The update as yrs may apply it behind the stage, if that is not as it is.
+/// Returns the corrected update to apply after the stub document, or `None` if it needs no correction.
 fn placed(stage: &[u8], update: &[u8], survey: &Survey) -> Result<Option<Update>, UpdateError> {
     let mut places = Places::of_documents();
     places.add(stage, &super::survey(stage, Bounds::DOCUMENT)?)?;
@@ -64,9 +64,9 @@ fn expected(mut known: Clocks, survey: &Survey) -> Clocks {
     known
 }
 
-/// An update that brings what another builds on, and the clocks it makes known.
+/// Builds the stub document: an update with all dependencies of the surveyed update. Also returns the stub's clocks.
 ///
-/// Its elements follow each other in one root type, in the order in which yrs applies them: highest client first.
+/// The stub's elements are consecutive in one root type, in the order in which yrs applies them: highest client first.
 fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     let clocks = &survey.clocks;
     let mut known = Clocks::new();
@@ -91,7 +91,7 @@ fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     (bytes, known)
 }
 
-/// One client's elements: nested arrays at the clocks `types`, deleted ones between them.
+/// Writes one client's elements: nested arrays at the clocks `types`, and deleted elements between them.
 fn section(
     bytes: &mut Vec<u8>,
     client: YjsClient,
@@ -111,7 +111,7 @@ fn section(
                 number(blocks, client.0);
                 number(blocks, clock);
             }
-            // In the root type without a name.
+            // The first element's parent is the root type with the empty name.
             None => blocks.extend([content, 1, 0]),
         }
         match content {

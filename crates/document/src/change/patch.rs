@@ -1,7 +1,7 @@
-//! JSON Patch (RFC 6902) over shared types.
+//! Applies a JSON Patch (RFC 6902) to Yjs shared types.
 //!
-//! The first token of each path names a root type. A root type is never there or missing: it is empty. So it can be
-//! added, replaced and removed, and the whole document cannot.
+//! The first token of each path names a root type. Every root type always exists, and is initially empty. A patch can
+//! add, replace and remove a root type's content, but not the whole document.
 
 mod budget;
 mod exact;
@@ -23,15 +23,15 @@ use budget::Budget;
 use exact::{Inexact, find_inexact};
 use place::{Place, emptied};
 
-/// Most operations of one patch.
+/// Maximum number of operations in one patch.
 pub const MAX_PATCH_OPERATIONS: usize = 1_000;
 
-/// Most elements of one array of a value: each goes to its place past those before it.
+/// Maximum length of an array in a patch value. Inserting each element scans all earlier elements.
 const MAX_ARRAY_ELEMENTS: usize = 10_000;
-/// Elements of arrays that pass as much as one operation.
+/// Number of array elements that cost as much as one operation.
 const ELEMENTS_OF_AN_OPERATION: usize = 16;
 
-/// Operations that are done one after the other, all or none.
+/// A list of operations that are applied in order and atomically.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Patch(Vec<Step>);
 
@@ -47,7 +47,7 @@ enum Step {
 }
 
 impl Patch {
-    /// Reads a patch; its values count no more than an update may have.
+    /// Parses a patch. The JSON may be no larger than the maximum update size.
     pub fn parse(json: &str) -> Result<Patch, ChangeError> {
         if json.len() > MAX_UPDATE_BYTES {
             return Err(ChangeError::TooLarge { bytes: json.len() });
@@ -66,7 +66,7 @@ impl Patch {
         Ok(Patch(steps))
     }
 
-    /// What there is to do, in operations.
+    /// Returns the estimated cost of the patch, as a number of operations.
     pub(super) fn weight(&self) -> usize {
         let elements = |step: &Step| match step {
             Step::Add { value, .. } | Step::Replace { value, .. } => elements(value),
@@ -75,7 +75,7 @@ impl Patch {
         self.0.len() + self.0.iter().map(elements).sum::<usize>() / ELEMENTS_OF_AN_OPERATION
     }
 
-    /// Changes the document that was loaded from `stored`.
+    /// Applies the patch to the document that was loaded from `stored`.
     pub(super) fn apply(&self, txn: &mut TransactionMut<'_>, stored: &[&[u8]]) -> Result<(), ChangeError> {
         let mut doing = Doing { txn, stored, budget: Budget(MAX_UPDATE_BYTES), kinds: HashMap::new(), number: 0 };
         for (number, step) in self.0.iter().enumerate() {
@@ -91,9 +91,10 @@ struct Doing<'a, 'b> {
     /// Updates that the document was loaded from.
     stored: &'a [&'a [u8]],
     budget: Budget,
-    /// `{}`, `[]` or `""` for root types that the patch has used: Yjs forgets what kind an empty one is.
+    /// The kind (`{}`, `[]` or `""`) of each root type that the patch has used. Yjs does not record the kind of an
+    /// empty root type.
     kinds: HashMap<String, Value>,
-    /// The operation's.
+    /// Index of the current operation.
     number: usize,
 }
 
@@ -132,7 +133,7 @@ impl Doing<'_, '_> {
         }
     }
 
-    /// Adds a value, or the copy that it is the JSON of.
+    /// Adds `value` at `path`. If `copy` is given, inserts that Yjs value instead; `value` is then its JSON form.
     fn add(&mut self, path: &str, value: &Value, copy: Option<In>) -> Done {
         self.spend(path, value)?;
         match self.place("path", path)? {
@@ -190,7 +191,7 @@ impl Doing<'_, '_> {
         }
     }
 
-    /// The JSON of a value, and the value itself. A root type is no value, so its JSON is all there is to copy.
+    /// Returns the value at `from` as JSON and as a Yjs copy. A root type can only be copied as JSON.
     fn copy(&mut self, from: &str) -> Done<(Value, Option<In>)> {
         let place = self.place("from", from)?;
         let value = self.value("from", &place)?;
@@ -279,7 +280,7 @@ impl Doing<'_, '_> {
         }
     }
 
-    /// Whether what is there is this value, or could be changed into it from inside.
+    /// True if `present` already equals `value`, or was edited in place to equal it.
     fn is_or_becomes(&mut self, present: Out, value: &Value) -> bool {
         let shape = Shape::of(&present);
         same(&view::value(present, self.txn), value) || self.change_inside(&shape, value)
@@ -304,7 +305,7 @@ impl Doing<'_, '_> {
         }
     }
 
-    /// Changes what stands between what is the same at both ends.
+    /// Changes the array to `wanted`, leaving the common prefix and suffix untouched.
     fn change_array(&mut self, array: &ArrayRef, wanted: &[Value]) {
         let present: Vec<Value> = array.iter(self.txn).map(|element| view::value(element, self.txn)).collect();
         let prefix = present.iter().zip(wanted).take_while(|(one, other)| same(one, other)).count();
@@ -332,7 +333,7 @@ impl Doing<'_, '_> {
     }
 }
 
-/// Elements of all arrays in a value.
+/// Counts the elements of all arrays in a value, including nested arrays.
 fn elements(value: &Value) -> usize {
     match value {
         Value::Object(entries) => entries.values().map(elements).sum(),
@@ -350,7 +351,7 @@ fn longest_array(value: &Value) -> usize {
 }
 
 fn depth(value: &Value) -> usize {
-    // serde_json reads at most 128 levels.
+    // The recursion is bounded: serde_json parses at most 128 levels.
     match value {
         Value::Object(entries) => 1 + entries.values().map(depth).max().unwrap_or_default(),
         Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! What stands at a place of a document, as far as a patch can change it.
+//! Classifies the values of a document by how a patch can edit them.
 
 use serde_json::Value;
 use yrs::branch::BranchPtr;
@@ -9,10 +9,10 @@ use yrs::{Any, Array, ArrayPrelim, ArrayRef, In, Map, MapPrelim, MapRef, Out, Re
 use crate::view;
 use crate::view::number;
 
-/// A place's content. What JSON shows as a value and Yjs cannot change inside is plain.
+/// The kind of a value in a document. `Plain` covers values that a patch can only replace as a whole.
 #[derive(Debug, Clone)]
 pub enum Shape {
-    /// A root type that holds nothing is of any kind.
+    /// An empty root type, which can become any kind.
     Nothing,
     Map(MapRef),
     Array(ArrayRef),
@@ -31,7 +31,7 @@ impl Shape {
     }
 }
 
-/// Updates do not say what kind a root type is: what it holds does, as in [`crate::view`].
+/// Infers a root type's kind from its content, as [`crate::view`] does. Updates do not record the kind.
 pub fn shape_of_root(txn: &impl ReadTxn, root: &str) -> Shape {
     let Some(branch) = branch(txn, root) else { return Shape::Nothing };
     let map = MapRef::from(branch);
@@ -55,7 +55,7 @@ pub fn branch(txn: &impl ReadTxn, root: &str) -> Option<BranchPtr> {
     found.1.try_branch().map(BranchPtr::from)
 }
 
-/// A value as it is kept: objects and arrays as shared types, so that later changes of them are small too.
+/// Converts JSON to a yrs input. Objects and arrays become shared types, so that later changes to them stay small.
 pub fn kept(value: &Value) -> In {
     match value {
         Value::Object(entries) => {
@@ -69,23 +69,23 @@ pub fn kept(value: &Value) -> In {
     }
 }
 
-/// A copy of what stands at a place, with what JSON does not tell: bytes, formats, XML.
+/// Returns a deep copy of a value, including the parts that JSON cannot express: binary data, formatting and XML.
 pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
     match out {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
-        // One that holds text cannot be walked: its view is a string.
+        // An array that contains text cannot be iterated; it is copied as a string below.
         Out::YArray(array) if view::is_list(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }
         Out::Any(_) | Out::YText(_) | Out::YXmlElement(_) | Out::YXmlFragment(_) | Out::YXmlText(_) => {
             out.as_prelim(txn)
         }
-        // A subdocument is in one place only.
+        // A subdocument can have only one parent, so copy its JSON form.
         Out::YArray(_) | Out::YDoc(_) | Out::UndefinedRef(_) => kept(&view::value(out.clone(), txn)),
     }
 }
 
-/// Whether two values are the same, numbers by what they count.
+/// True if two JSON values are equal. Numbers are compared by numeric value.
 pub fn same(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => number::same(one, other),

@@ -1,4 +1,4 @@
-//! Texts edited at positions.
+//! Applies positional edits to a Yjs text.
 
 use yrs::types::text::YChange;
 use yrs::{Any, Out, ReadTxn, Text, TextRef, TransactionMut, WriteTxn};
@@ -7,11 +7,11 @@ use super::ChangeError;
 use super::shape::{Shape, shape_of_root};
 use crate::units::Units;
 
-/// Deletes so many units from a position, then inserts there. Units are UTF-16's, as in Yjs and JavaScript; an embedded
-/// value is one.
+/// Deletes `delete` units at a position, then inserts `insert` there. Units are UTF-16 code units, as in Yjs and
+/// JavaScript. An embed counts as one unit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TextEdit {
-    /// None for the end of the text.
+    /// Position of the edit. `None` means the end of the text.
     pub at: Option<u32>,
     pub delete: u32,
     pub insert: String,
@@ -35,7 +35,7 @@ pub fn edit(txn: &mut TransactionMut<'_>, root: &str, edits: &[TextEdit]) -> Res
         }
         let splits_character = |at: u32| match &units {
             Some(units) => units.splits_character(at),
-            // Only these two certainly do not.
+            // Character boundaries are unknown, so only the start and the end of the text are safe.
             None => at > 0 && at < length,
         };
         if splits_character(at) {
@@ -52,8 +52,8 @@ pub fn edit(txn: &mut TransactionMut<'_>, root: &str, edits: &[TextEdit]) -> Res
     Ok(())
 }
 
-/// Makes a text read like this by changing what stands between what is the same at both ends. What is embedded there goes
-/// with it, what is embedded elsewhere stays. False for a text in which positions cannot be told.
+/// Changes the text to `wanted` by replacing the part between the common prefix and suffix. Only embeds inside that
+/// part are deleted. Returns false if positions in the text cannot be determined.
 pub fn rewrite(text: &TextRef, txn: &mut TransactionMut<'_>, wanted: &str) -> bool {
     let content = Content::of(text, txn);
     let length = text.len(txn);
@@ -74,11 +74,11 @@ pub fn rewrite(text: &TextRef, txn: &mut TransactionMut<'_>, wanted: &str) -> bo
     true
 }
 
-/// The characters of a text, and between which of them values are embedded.
+/// The characters of a text and the positions of its embeds.
 #[derive(Default)]
 struct Content {
     characters: String,
-    /// For each embedded value the bytes of the characters before it.
+    /// Byte offset in `characters` of each embed.
     embedded: Vec<usize>,
 }
 
@@ -94,12 +94,12 @@ impl Content {
         content
     }
 
-    /// The position behind so many bytes of characters, before what is embedded there.
+    /// Converts a byte offset to a UTF-16 position, before any embeds at that offset.
     fn unit_before(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
     }
 
-    /// The same behind what is embedded there.
+    /// Converts a byte offset to a UTF-16 position, after any embeds at that offset.
     fn unit_behind(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at <= bytes) as u32
     }
@@ -114,7 +114,7 @@ fn replace(text: &TextRef, txn: &mut TransactionMut<'_>, at: u32, delete: u32, i
     }
 }
 
-/// Bytes of the characters that both begin with.
+/// Returns the length in bytes of the common prefix.
 fn same(one: impl Iterator<Item = char>, other: impl Iterator<Item = char>) -> usize {
     one.zip(other).take_while(|(one, other)| one == other).map(|(one, _)| one.len_utf8()).sum()
 }

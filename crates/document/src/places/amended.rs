@@ -1,4 +1,4 @@
-//! An update in which some elements are put elsewhere than it said.
+//! Rewrites an update to correct the positions of some of its elements.
 
 use std::borrow::Cow;
 
@@ -9,13 +9,13 @@ use crate::deletions::write_deletions;
 use crate::state_vector::write_number;
 use crate::structure::{Block, Id, moved};
 
-/// What is said of a block instead.
+/// The correction to apply to a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// Nothing else.
+    /// The block is unchanged.
     Stays,
     Collected,
-    /// That it is behind one element, and perhaps before another.
+    /// The block gets this left neighbour and, optionally, this right neighbour.
     Beside {
         left: Id,
         right: Option<Id>,
@@ -24,11 +24,11 @@ pub enum Fate {
 
 #[derive(Debug, Default)]
 pub struct Amended {
-    /// Blocks by their bytes in the update, and what replaces them.
+    /// Byte ranges of blocks in the update, with their replacement bytes.
     blocks: Vec<((usize, usize), Vec<u8>)>,
-    /// Elements that are deleted by those behind them.
+    /// Map entries to delete because a later element has the same key.
     superseded: Vec<AddedClocks>,
-    /// Where the update's last block ends.
+    /// End offset of the update's last block.
     end: usize,
 }
 

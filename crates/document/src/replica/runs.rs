@@ -1,15 +1,15 @@
-//! Where the elements of a text are, while one replica alone has edited it.
+//! Maps text positions to element clocks, as long as only one replica has edited the text.
 //!
-//! yrs finds a position by walking the text from its start, which makes replaying a long history quadratic (13,000 edits a
-//! second in a paper of 100,000 characters). Who made all elements knows their clocks, and can say by itself what an edit
-//! stands beside: the update is written here, and yrs only applies it.
+//! yrs finds a position by walking the text from its start, which makes replaying a long history quadratic (13,000
+//! edits per second in a text of 100,000 characters). A sole writer knows the clocks of all elements and can find an
+//! edit's neighbours itself. This module encodes the update, and yrs only applies it.
 
 use crate::state_vector::write_number;
 
-/// Runs of one chunk; a chunk that grows beyond it is halved. Chunks are searched one by one, and so are their runs.
+/// Maximum number of runs in a chunk; a larger chunk is split in half. Chunks and their runs are searched linearly.
 const MAX_CHUNK_RUNS: usize = 256;
 
-/// Elements beside each other with consecutive clocks.
+/// Adjacent elements with consecutive clocks.
 #[derive(Debug, Clone, Copy)]
 struct Run {
     clock: u64,
@@ -20,7 +20,7 @@ struct Run {
 #[derive(Debug, Default)]
 struct Chunk {
     runs: Vec<Run>,
-    /// Units that are not deleted.
+    /// Number of UTF-16 code units that are not deleted.
     len: u32,
 }
 
@@ -31,7 +31,7 @@ pub struct Runs {
     len: u32,
 }
 
-/// The elements that an insertion stands between, by clock.
+/// The clocks of the left and right neighbours of an insertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Neighbours {
     pub left: Option<u64>,
@@ -39,12 +39,12 @@ pub struct Neighbours {
 }
 
 impl Runs {
-    /// Units of the text.
+    /// Returns the length of the text in UTF-16 code units.
     pub fn len(&self) -> u32 {
         self.len
     }
 
-    /// Inserts elements from `clock` on at a position within the text.
+    /// Inserts `len` elements, with clocks starting at `clock`, at position `at`. Returns their neighbours.
     pub fn insert(&mut self, at: u32, clock: u64, len: u32) -> Neighbours {
         if self.chunks.is_empty() {
             self.chunks.push(Chunk::default());
@@ -63,7 +63,7 @@ impl Runs {
         Neighbours { left: before.map(|run| run.clock + u64::from(run.len) - 1), right }
     }
 
-    /// Deletes units within the text, telling the clocks by range.
+    /// Deletes `len` units at position `at`, and passes each deleted clock range to the callback.
     pub fn delete(&mut self, at: u32, len: u32, mut tell: impl FnMut(u64, u64)) {
         let (mut chunk, mut run) = if at == 0 { (0, 0) } else { self.split_after(at) };
         let mut left = len;
@@ -91,7 +91,8 @@ impl Runs {
         self.halve(chunk);
     }
 
-    /// The place behind the first `at` units, at least one: its left run ends there.
+    /// Splits the runs after the first `at` units (`at` is at least 1). Returns the chunk and run index after the
+    /// split.
     fn split_after(&mut self, at: u32) -> (usize, usize) {
         let mut left = at;
         let mut chunk = 0;

@@ -1,18 +1,18 @@
-//! Which characters of two states are the same ones, not only equal.
+//! Matches the characters of two states by their Yjs ids.
 //!
-//! What an editor typed is taken back by its identity. Were a word deleted and put back because its neighbour changed, its
-//! author's undo would find nothing.
+//! Undo works by id. If a restore deleted and reinserted an unchanged word because its neighbour changed, the author
+//! could no longer undo that word.
 
 use std::collections::HashMap;
 
 use yrs::block::ID;
 use yrs::{Any, Out, ReadTxn, Snapshot, Text, TextRef, TransactionMut};
 
-/// Steps spent on identities in one restoration: yrs goes over all deletions of the document for each text. A document of
-/// very many texts that all changed has the rest of them compared by what they say.
+/// Maximum number of steps spent on id matching in one restore. yrs scans the whole delete set for each text. Once the
+/// limit is reached, the remaining texts are compared by content only.
 const MAX_STEPS: usize = 1 << 22;
 
-/// The two states as they were before the restoration began.
+/// Snapshots of the two states, taken before the restore began.
 pub struct Identities {
     present: Snapshot,
     past: Snapshot,
@@ -24,7 +24,7 @@ impl Identities {
         Self { present: present.snapshot(), past: past.snapshot(), steps_left: MAX_STEPS }
     }
 
-    /// The elements that both have, by their places in each, in order.
+    /// Returns, in order, the index pairs of the characters that exist in both texts.
     pub fn shared(
         &mut self,
         (present, txn): (&TextRef, &mut TransactionMut<'_>),
@@ -41,9 +41,9 @@ fn cost(state: &Snapshot) -> usize {
     state.state_map.len() + state.delete_set.iter().map(|(_, ranges)| ranges.iter().count()).sum::<usize>()
 }
 
-/// The identity of each character; none for what is embedded.
+/// Returns the Yjs id of each character, and `None` for each embed.
 fn characters(text: &TextRef, txn: &mut TransactionMut<'_>, state: &Snapshot) -> Vec<Option<ID>> {
-    // yrs tells who made what was added since another state: here since nothing.
+    // yrs reports ids only for content added since a snapshot, so compare against the empty snapshot.
     let pieces = text.diff_range(txn, Some(state), Some(&Snapshot::default()), |change| change.id);
     let mut found = Vec::new();
     for piece in pieces {
@@ -60,7 +60,7 @@ fn characters(text: &TextRef, txn: &mut TransactionMut<'_>, state: &Snapshot) ->
     found
 }
 
-/// Elements never move, so those of one state are in order in the other too.
+/// Returns the index pairs of the ids in both lists. Yjs elements never move, so the pairs ascend in both.
 fn in_order(old: &[Option<ID>], new: &[Option<ID>]) -> Vec<(usize, usize)> {
     let places: HashMap<ID, usize> = new.iter().enumerate().filter_map(|(at, id)| Some(((*id)?, at))).collect();
     let shared = old.iter().enumerate().filter_map(|(at, id)| Some((at, *places.get(id.as_ref()?)?)));

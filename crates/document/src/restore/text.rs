@@ -1,4 +1,4 @@
-//! Texts with their formats and what is embedded in them.
+//! Restores a text, including its formatting and embeds.
 
 use std::ops::Range;
 
@@ -9,15 +9,15 @@ use yrs::{Any, In, Out, ReadTxn, Text, TextRef};
 use super::{Names, Restoring};
 use crate::hunks::text_hunks;
 
-/// Numbers of embedded elements begin behind all characters.
+/// First number used for embeds, above all Unicode code points.
 const FIRST_EMBEDDED: u32 = 0x11_0000;
 
-/// A text as elements of one character, or one embedded value, each.
+/// A text as a sequence of elements, each one character or one embed.
 struct Elements {
     pieces: Vec<Diff<YChange>>,
-    /// Characters as they are.
+    /// One number per element. A character's number is its code point.
     names: Vec<u32>,
-    /// Where each piece ends among them.
+    /// End index in `names` of each piece.
     ends: Vec<usize>,
 }
 
@@ -34,21 +34,21 @@ impl Elements {
         Elements { pieces, names, ends }
     }
 
-    /// The piece that an element is in, and where that ends.
+    /// Returns the piece that contains element `at`, and the piece's end index.
     fn piece(&self, at: usize) -> (&Diff<YChange>, usize) {
         let index = self.ends.partition_point(|end| *end <= at);
         (&self.pieces[index], self.ends[index])
     }
 
-    /// Their length as Yjs counts it.
+    /// Returns the length of the elements in UTF-16 code units, as Yjs counts it.
     fn units(&self, elements: Range<usize>) -> u32 {
         let unit = |name: &u32| if (0x1_0000..FIRST_EMBEDDED).contains(name) { 2 } else { 1 };
         self.names[elements].iter().map(unit).sum()
     }
 }
 
-/// Passes over the formats of a text. One is enough where yrs leaves alone what it is not told of; it may also take a format
-/// away that went on behind what was changed.
+/// Maximum number of passes to restore a text's formatting. One pass is not always enough, because yrs may also remove
+/// formatting that extends beyond the changed range.
 const FORMAT_PASSES: usize = 4;
 
 impl Restoring<'_, '_, '_> {
@@ -93,7 +93,7 @@ impl Restoring<'_, '_, '_> {
         (old, Elements::of(wanted, &mut embedded, self.past))
     }
 
-    /// Embedded types that are in both may differ inside.
+    /// Restores the content of embedded types that exist in both states.
     fn same_embedded(&mut self, old: &Elements, new: &Elements, (left, right): (usize, usize), end: usize) {
         let names = old.names[left..end].iter().enumerate();
         for (at, _) in names.filter(|(_, name)| **name >= FIRST_EMBEDDED) {
@@ -120,7 +120,8 @@ impl Restoring<'_, '_, '_> {
     }
 }
 
-/// Where texts of the same elements have other formats: position and length in units, and what to change.
+/// Compares the formatting of two texts with equal content. Returns position, length and attribute changes for each
+/// difference.
 fn reformats(old: &Elements, new: &Elements) -> Vec<(u32, u32, Attrs)> {
     let (mut changes, mut at, mut units) = (Vec::new(), 0, 0);
     while at < old.names.len().min(new.names.len()) {
@@ -136,7 +137,7 @@ fn reformats(old: &Elements, new: &Elements) -> Vec<(u32, u32, Attrs)> {
     changes
 }
 
-/// The formats that make one set into another.
+/// Returns the attribute changes that turn `found` into `wanted`.
 fn reformat(found: Option<&Attrs>, wanted: Option<&Attrs>) -> Attrs {
     let none = Attrs::new();
     let (found, wanted) = (found.unwrap_or(&none), wanted.unwrap_or(&none));

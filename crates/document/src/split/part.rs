@@ -1,4 +1,4 @@
-//! One part of an update, filled up to its limit.
+//! Packs the blocks and deletions of an update into parts of limited size.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -11,29 +11,29 @@ use crate::state_vector::{number_len, write_number};
 use crate::structure::cut::{Rest, Taken};
 use crate::structure::{Block, Id, Place};
 
-/// Most clients that one block names: its own, and those of what it stands between.
+/// Maximum number of clients that one block refers to: its author and the authors of its two neighbours.
 const CLIENTS_OF_A_BLOCK: usize = 3;
 
-/// How large parts are.
+/// Size limits for parts.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
-    /// Most bytes of a part that holds more than one element.
+    /// Maximum size in bytes of a part with more than one element.
     pub usual: usize,
-    /// Most bytes of any part.
+    /// Maximum size in bytes of any part.
     pub largest: usize,
 }
 
-/// Elements that have no room in any part.
+/// Elements that are too large for any part.
 #[derive(Debug)]
 pub struct TooLarge<'a> {
     pub clocks: AddedClocks,
-    /// The content that was left out begins so.
+    /// The beginning of the omitted content.
     pub content: &'a [u8],
-    /// Bytes of the part that would hold it.
+    /// Size that a part would need to hold the content.
     pub bytes: usize,
 }
 
-/// The parts of an update that are full, and one that is not.
+/// The finished parts of an update and the part that is being filled.
 pub struct Parts<'a> {
     update: &'a [u8],
     sizes: Sizes,
@@ -47,12 +47,12 @@ impl<'a> Parts<'a> {
         Self { update, sizes, full: Vec::new(), open: Part::default(), too_large: Vec::new() }
     }
 
-    /// What was left out so far, in the order of the blocks.
+    /// Takes the list of elements omitted so far, in block order.
     pub fn take_too_large(&mut self) -> Vec<TooLarge<'a>> {
         std::mem::take(&mut self.too_large)
     }
 
-    /// Adds a block behind all others, cut if no part has room for it.
+    /// Appends a block, and splits it if it is too large for one part.
     pub fn add(&mut self, block: &Block) -> Result<(), UpdateError> {
         let bytes = &self.update[block.bytes.0..block.bytes.1];
         let at = Id { client: block.client, clock: block.clock };
@@ -66,8 +66,8 @@ impl<'a> Parts<'a> {
         Ok(())
     }
 
-    /// Fills parts with pieces of a block; the last one stays open. An element that has no room in any part is left out:
-    /// a deleted one stands in its place, so that what builds on it can be applied.
+    /// Splits a block across parts and leaves the last part open. An element too large for any part is replaced by a
+    /// deleted element, so that dependent blocks can still be applied.
     fn cut(&mut self, block: &Block) -> Result<(), UpdateError> {
         let mut rest = Rest::new(self.update, block)?;
         while !rest.is_empty() {
@@ -92,7 +92,7 @@ impl<'a> Parts<'a> {
         Ok(())
     }
 
-    /// Adds a deleted range, after all blocks; of a client one after the other.
+    /// Adds a deleted range. Call this after all blocks are added, with the ranges grouped by client.
     pub fn delete(&mut self, range: &AddedClocks) -> Result<(), UpdateError> {
         if self.open.size_with_deleted(range) > self.sizes.usual || !self.open.may_name(1) {
             self.close();
@@ -122,9 +122,9 @@ impl<'a> Parts<'a> {
 struct Part {
     sections: BTreeMap<YjsClient, Section>,
     deleted: Vec<Deleted>,
-    /// Clients other than a block's own, and those deleted of: more may be required of a document.
+    /// Clients that the part's dependencies and deletions refer to. They count towards the client limit.
     named: HashSet<YjsClient>,
-    /// Of sections and deleted ranges, without how many there are.
+    /// Encoded size of the sections and deleted ranges, excluding the two leading counts.
     bytes: usize,
 }
 
@@ -135,7 +135,7 @@ struct Section {
     blocks: Vec<u8>,
 }
 
-/// Ranges of one client.
+/// Deleted ranges of one client.
 struct Deleted {
     client: YjsClient,
     count: u64,
@@ -143,7 +143,7 @@ struct Deleted {
 }
 
 impl Part {
-    /// Bytes of the part if a block of so many came to it.
+    /// Returns the size that the part would have after adding a block of `bytes` bytes.
     fn size_with(&self, at: Id, bytes: usize) -> usize {
         let (sections, grown) = match self.sections.get(&at.client) {
             Some(section) => (self.sections.len(), growth(section.count)),
@@ -161,7 +161,7 @@ impl Part {
         self.bytes + grown + bytes + number_len(self.sections.len() as u64) + number_len(clients as u64)
     }
 
-    /// Whether so many more clients are no more than an update may add to and require.
+    /// True if the part can refer to `clients` more clients without exceeding the limit for an update.
     fn may_name(&self, clients: usize) -> bool {
         self.sections.len() + self.named.len() + clients <= MAX_UPDATE_CLIENTS
     }
@@ -198,7 +198,7 @@ impl Part {
         self.bytes += deleted.ranges.len() - before;
     }
 
-    /// Highest client first, as Yjs does.
+    /// Encodes the part, highest client id first, as Yjs does.
     fn encode(self) -> Bytes {
         let mut update = Vec::with_capacity(self.bytes + 6);
         write_number(&mut update, self.sections.len() as u64);
@@ -218,7 +218,7 @@ impl Part {
     }
 }
 
-/// Bytes by which a count grows with one more.
+/// Returns the number of bytes by which the varint for `count` grows when it is incremented.
 fn growth(count: u64) -> usize {
     number_len(count + 1) - number_len(count)
 }

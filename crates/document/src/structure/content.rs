@@ -1,4 +1,4 @@
-//! What an element is: its kind decides how many clocks it takes.
+//! Parses the content of a block. The content kind determines how many clocks the block takes.
 
 use conclave_types::limits::MAX_UPDATE_NESTING;
 
@@ -16,12 +16,12 @@ const TYPE: u8 = 7;
 pub const VALUES: u8 = 8;
 const SUBDOCUMENT: u8 = 9;
 
-/// What an element is.
+/// The result of parsing a block's content.
 pub struct Read {
-    /// Its clocks, one an element. A string takes one for each UTF-16 unit.
+    /// Number of clocks: one per element, or one per UTF-16 code unit for a string.
     pub len: u64,
     pub content: Content,
-    /// Why it may not be stored, though its end is known.
+    /// The reason, if any, why this well-formed content must not be stored.
     pub flaw: Option<UpdateError>,
 }
 
@@ -35,7 +35,7 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
     let mut flaw = None;
     let len = match kind {
         DELETED => return Ok(Read::of(cursor.number()?, Content::Deleted)),
-        // Yjs has not written it for years, and yrs reads one string too many.
+        // Legacy JSON content is unsupported: Yjs has not written it for years, and yrs reads one string too many.
         JSON => {
             let values = cursor.count(1)?;
             for _ in 0..values {
@@ -70,7 +70,7 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
         }
         SUBDOCUMENT => {
             cursor.text()?;
-            // Its options: Yjs takes them apart as an object.
+            // Yjs destructures the subdocument's options, so they must be an object.
             if cursor.peek()? != MAP {
                 return Err(UpdateError::Kind { what: "subdocument options" });
             }
@@ -81,12 +81,12 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
     Ok(Read { len, content: Content::Plain, flaw })
 }
 
-/// Every character is one unit, those of four bytes two.
+/// Returns the length in UTF-16 code units. A four-byte UTF-8 character counts as two units.
 pub fn utf16_len(text: &str) -> u64 {
     text.bytes().map(|byte| u64::from(byte & 0xc0 != 0x80) + u64::from(byte >= 0xf0)).sum()
 }
 
-/// Says if the type may not be stored.
+/// Parses a nested type. Returns the reason, if any, why it must not be stored.
 fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
     const XML_ELEMENT: u8 = 3;
     const XML_HOOK: u8 = 5;
@@ -94,9 +94,9 @@ fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateErr
         // Array, map, text, XML fragment, XML text.
         0 | 1 | 2 | 4 | 6 => Ok(None),
         XML_ELEMENT => cursor.text().map(|_| None),
-        // Yjs writes a name after it that yrs does not read.
+        // XML hooks are unsupported: Yjs writes a hook name that yrs does not read.
         XML_HOOK => cursor.text().map(|_| Some(UpdateError::Unsupported { what: "XML hook" })),
-        // Weak links are an extension that Yjs itself does not have; the rest only yrs knows.
+        // The remaining kinds, such as weak links, exist only in yrs and not in Yjs.
         _ => Err(UpdateError::Unsupported { what: "nested type" }),
     }
 }
@@ -114,7 +114,8 @@ const MAP: u8 = 118;
 const ARRAY: u8 = 117;
 const BUFFER: u8 = 116;
 
-/// How much deeper than it may be a value is read, so that the rest of its update can be kept. Nobody nests so deep.
+/// Number of levels beyond the nesting limit that are still parsed, so that the rest of the update can be kept. No real
+/// value is this deep.
 const MAX_READ_NESTING: usize = 1 << 14;
 
 /// An array or map that is being read.
@@ -124,7 +125,7 @@ struct Open {
     keyed: bool,
 }
 
-/// Reads one value with all that is inside it; says if it is nested too deep to be stored.
+/// Parses one value, including nested values. Returns `Some` if it is nested too deeply to be stored.
 pub fn value(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
     match scalar_or_open(cursor)? {
         None => Ok(None),
@@ -132,16 +133,16 @@ pub fn value(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError
     }
 }
 
-/// Reads what is in an array or map, with a stack of its own instead of the thread's.
+/// Parses the contents of an array or map, using an explicit stack instead of recursion.
 fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError>, UpdateError> {
     let mut open = [Open::default(); MAX_UPDATE_NESTING];
     open[0] = outermost;
     let mut depth = 1_usize;
-    // What is nested deeper, which is read only to find its end.
+    // Containers beyond the nesting limit, which are parsed only to find their end.
     let mut deeper: Vec<Open> = Vec::new();
     let mut flaw = None;
     loop {
-        // The next value is that of the innermost which lacks one.
+        // Find the innermost container that still expects a value.
         loop {
             let inner = match deeper.last_mut() {
                 Some(inner) => inner,
@@ -198,7 +199,7 @@ fn scalar_or_open(cursor: &mut Cursor<'_>) -> Result<Option<Open>, UpdateError> 
     Ok(None)
 }
 
-/// JSON text: its brackets are counted before a parser sees it.
+/// Validates JSON text. Checks the bracket depth before running the JSON parser.
 fn json(text: &str) -> Result<(), UpdateError> {
     let (mut depth, mut quoted, mut escaped) = (0_usize, false, false);
     for byte in text.bytes() {

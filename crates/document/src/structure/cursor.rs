@@ -1,4 +1,4 @@
-//! Numbers, counts and strings of an encoded update; nothing is copied.
+//! Reads numbers, counts and strings from an encoded update without copying.
 
 use crate::admission::UpdateError;
 
@@ -15,7 +15,7 @@ impl<'a> Cursor<'a> {
         Self { rest: bytes, len: bytes.len() }
     }
 
-    /// Reads on from a position.
+    /// Creates a cursor that starts at `position`.
     pub fn at(bytes: &'a [u8], position: usize) -> Self {
         Self { rest: &bytes[position..], len: bytes.len() }
     }
@@ -46,7 +46,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// A number of at most 53 bits in as few bytes as it takes: yrs wraps longer ones, Yjs refuses them.
+    /// Reads a varint of at most 53 bits in its shortest encoding. yrs wraps longer numbers, and Yjs rejects them.
     #[inline]
     pub fn number(&mut self) -> Result<u64, UpdateError> {
         let mut number = 0;
@@ -61,7 +61,7 @@ impl<'a> Cursor<'a> {
         Err(UpdateError::Number)
     }
 
-    /// A signed number: the first byte holds the sign and six bits. Its value is of no interest here.
+    /// Validates and skips a signed varint. Its first byte holds the sign and six bits of the value.
     pub fn skip_signed(&mut self) -> Result<(), UpdateError> {
         let first = self.byte()?;
         let mut number = u64::from(first & 0x3f);
@@ -78,7 +78,7 @@ impl<'a> Cursor<'a> {
         Err(UpdateError::Number)
     }
 
-    /// How many follow, each of at least `min_bytes`: what is declared must be there.
+    /// Reads an item count and checks that the remaining input has at least `min_bytes` for each item.
     pub fn count(&mut self, min_bytes: u64) -> Result<u64, UpdateError> {
         let count = self.number()?;
         match count.checked_mul(min_bytes) {

@@ -1,8 +1,8 @@
-//! Cuts a block in two between its elements, as Yjs does: the second stands behind the last element of the first, and
-//! beside the same element on the right. It takes its parent and key from there.
+//! Splits a block between two elements, as Yjs does. The second block's left neighbour is the last element of the first
+//! block, and its right neighbour is unchanged. It inherits parent and key from these neighbours.
 //!
-//! Under a key the second replaces the first when it is applied. What Yjs writes there with several elements is all
-//! deleted (values that were replaced, where nothing is collected), so it comes to the same.
+//! For a map entry, the second block replaces the first when applied. This is harmless: Yjs writes several elements
+//! under one key only for overwritten values, which are all deleted.
 
 use conclave_types::AddedClocks;
 
@@ -12,28 +12,28 @@ use super::{Block, COLLECTED, CONTENT_BITS, HAS_KEY, HAS_LEFT, HAS_RIGHT, Id, Pl
 use crate::admission::UpdateError;
 use crate::state_vector::{number_len, write_number};
 
-/// Most bytes of a written number.
+/// Maximum size of an encoded varint.
 const MAX_NUMBER_BYTES: usize = 8;
 
-/// What is left of a block that is cut piece by piece.
+/// The remaining part of a block that is being split into pieces.
 pub struct Rest<'a> {
     block: Block,
     info: u8,
-    /// What is written before the elements.
+    /// The block header: the bytes before the elements.
     head: Vec<u8>,
     elements: Elements<'a>,
     clock: u64,
 }
 
-/// What can be taken from a block.
+/// The result of taking a piece from a block.
 pub enum Taken {
-    /// A block of its own.
+    /// The piece, encoded as a complete block.
     Piece(Vec<u8>),
-    /// Not even the first element has room, which would take so many bytes.
+    /// Not even the first element fits. It needs `bytes` bytes.
     NoRoom { bytes: usize },
 }
 
-/// Elements that are left out, and the block that keeps their clocks.
+/// The clocks of omitted elements, and the placeholder block that keeps these clocks.
 pub struct LeftOut {
     pub clocks: AddedClocks,
     pub placeholder: Vec<u8>,
@@ -45,7 +45,7 @@ enum Elements<'a> {
         left: u64,
         bytes: &'a [u8],
     },
-    /// Everything else: of one element, or so short that nothing is won.
+    /// Content that is never split, because it is a single element or very short.
     Whole {
         clocks: u64,
         bytes: &'a [u8],
@@ -69,7 +69,7 @@ impl<'a> Rest<'a> {
         Ok(Self { block: *block, info, head: update[begin..content].to_vec(), elements, clock: block.clock })
     }
 
-    /// The first element that is left.
+    /// Returns the id of the first remaining element.
     pub fn begin(&self) -> Id {
         Id { client: self.block.client, clock: self.clock }
     }
@@ -78,7 +78,7 @@ impl<'a> Rest<'a> {
         self.clock == self.block.clock + self.block.len
     }
 
-    /// Takes as many elements as have room in so many bytes.
+    /// Takes as many elements as fit in `room` bytes.
     pub fn take(&mut self, room: usize) -> Result<Taken, UpdateError> {
         match self.elements.take(room.saturating_sub(self.head.len()))? {
             Some(run) => Ok(Taken::Piece(self.piece(&run))),
@@ -86,7 +86,7 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Takes the elements before the first that may not be stored; none if that comes first.
+    /// Takes the elements before the first unstorable element. Returns `None` if there are none.
     pub fn take_sound(&mut self) -> Result<Option<Vec<u8>>, UpdateError> {
         Ok(self.elements.take_sound()?.map(|run| self.piece(&run)))
     }
@@ -100,8 +100,8 @@ impl<'a> Rest<'a> {
         piece
     }
 
-    /// Leaves out the first element. A deleted one stands in its place; if not even its place has room in so many bytes,
-    /// the rest of the block is left out with it, as collected.
+    /// Replaces the first element with a deleted placeholder. If even the block header does not fit in `room` bytes,
+    /// replaces the rest of the block with a garbage-collected block.
     pub fn leave_out(&mut self, room: usize) -> Result<LeftOut, UpdateError> {
         let Id { client, clock: from } = self.begin();
         let mut placeholder = std::mem::take(&mut self.head);
@@ -119,7 +119,7 @@ impl<'a> Rest<'a> {
         Ok(LeftOut { clocks: AddedClocks { client, from, to: self.clock }, placeholder })
     }
 
-    /// The bytes of the first element.
+    /// Returns the remaining content, starting at the first element.
     pub fn first(&self) -> &'a [u8] {
         match &self.elements {
             Elements::Text(text) => text.as_bytes(),
@@ -127,7 +127,7 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// The head of what follows a piece.
+    /// Builds the header of the block that continues after the last piece.
     fn continued(&self) -> Vec<u8> {
         let mut head = vec![(self.info & (CONTENT_BITS | HAS_KEY | HAS_RIGHT)) | HAS_LEFT];
         let left = Id { clock: self.clock - 1, ..self.begin() };
@@ -140,9 +140,9 @@ impl<'a> Rest<'a> {
     }
 }
 
-/// Elements that are taken.
+/// Consecutive elements taken from a block.
 struct Run<'a> {
-    /// What is written before them, if they can be cut: bytes of text, or values.
+    /// The length prefix of splittable content: the number of text bytes or of values.
     count: Option<u64>,
     clocks: u64,
     bytes: &'a [u8],
@@ -158,7 +158,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Only a list of values can have a flaw in one element; everything else has it as a whole.
+    /// Takes the leading storable values. Only a list of values can be partly storable.
     fn take_sound(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
         let Self::Values { left, bytes } = self else { return Ok(None) };
         let mut cursor = Cursor::new(bytes);
@@ -169,7 +169,7 @@ impl<'a> Elements<'a> {
         Ok(take_first(left, bytes, count, end))
     }
 
-    /// Passes over the first element and yields its clocks.
+    /// Skips the first element and returns its number of clocks.
     fn pass_over(&mut self) -> Result<u64, UpdateError> {
         match self {
             Self::Text(text) => {
@@ -189,7 +189,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Bytes of the first element by itself.
+    /// Returns the encoded size of the first element alone.
     fn least_bytes(&self) -> Result<usize, UpdateError> {
         match self {
             Self::Text(text) => Ok(1 + text.chars().next().map_or(0, char::len_utf8)),
@@ -203,7 +203,7 @@ impl<'a> Elements<'a> {
     }
 }
 
-/// No character is cut: two units may belong together.
+/// Takes as much text as fits in `room` bytes, without splitting a character or a surrogate pair.
 fn take_text<'a>(text: &mut &'a str, room: usize) -> Option<Run<'a>> {
     let mut end = room.saturating_sub(number_len(room as u64)).min(text.len());
     while !text.is_char_boundary(end) {
@@ -230,7 +230,7 @@ fn take_values<'a>(left: &mut u64, bytes: &mut &'a [u8], room: usize) -> Result<
     Ok(take_first(left, bytes, count, end))
 }
 
-/// Takes so many values, which end at this byte.
+/// Takes the first `count` values, which end at byte offset `end`.
 fn take_first<'a>(left: &mut u64, bytes: &mut &'a [u8], count: u64, end: usize) -> Option<Run<'a>> {
     if count == 0 {
         return None;

@@ -1,16 +1,16 @@
-//! Numbers between JSON and Yjs.
+//! Converts numbers between JSON and Yjs.
 //!
-//! Yjs keeps whole numbers as integers up to 2^31 and as floating point beyond. Clients in Go, Java and Rust read integers
-//! only from numbers without a fraction, so whole numbers are printed as such, however they are kept.
+//! Yjs stores whole numbers as integers up to 2^31 and as floats above that. Go, Java and Rust clients cannot parse a
+//! number with a fraction as an integer, so whole numbers are always printed without one.
 
 use serde_json::{Number, Value};
 use yrs::Any;
 use yrs::any::Number as Kept;
 
-/// Whole numbers below this are printed digit by digit: more than a 64-bit integer holds nobody reads as one.
+/// Whole numbers below 2^64 are printed as integers. Clients cannot parse larger numbers as integers anyway.
 const END_OF_INTEGERS: f64 = (1_u128 << 64) as f64;
 
-/// A number as JSON; null for one that is not finite.
+/// Converts a Yjs number to JSON. A non-finite number becomes null.
 pub fn to_json(number: Kept) -> Value {
     let number = match number {
         Kept::Int(integer) => Some(integer.into()),
@@ -19,7 +19,7 @@ pub fn to_json(number: Kept) -> Value {
     number.map_or(Value::Null, Value::Number)
 }
 
-/// A number as Yjs keeps it. Whole ones stay exact, because a patch with others is refused.
+/// Converts a JSON number to Yjs. Whole numbers stay exact, because a patch with inexact integers is rejected earlier.
 pub fn from_json(number: &Number) -> Any {
     match whole(number).map(i64::try_from) {
         Some(Ok(integer)) => Any::Number(Kept::Int(integer)),
@@ -27,7 +27,7 @@ pub fn from_json(number: &Number) -> Any {
     }
 }
 
-/// Whether two numbers are the same, however they are written.
+/// True if two numbers are numerically equal, such as `2` and `2.0`.
 pub fn same(one: &Number, other: &Number) -> bool {
     match (whole(one), whole(other)) {
         (None, None) => one.as_f64() == other.as_f64(),

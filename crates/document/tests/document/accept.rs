@@ -1,4 +1,4 @@
-//! What an editor sends is kept but for the parts that cannot be, and its document becomes equal to the room's.
+//! Tests that `accept` keeps all storable parts of an update, and that the editor's document then matches the room's.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -15,7 +15,7 @@ use crate::author::{Author, Habit, Random, Server, session};
 use crate::convergence::{clocks_of, deleted, habit};
 use crate::nesting::{nested, number};
 
-/// Pushes the parts as a room takes them: each is valid and has all that it builds on.
+/// Pushes the parts to the server and asserts that each is valid and has no missing dependencies.
 fn push(server: &mut Server, parts: &[Bytes], max_bytes: usize) {
     for part in parts {
         assert!(part.len() <= max_bytes, "{} of {max_bytes}", part.len());
@@ -25,13 +25,13 @@ fn push(server: &mut Server, parts: &[Bytes], max_bytes: usize) {
     }
 }
 
-/// What a document shows, without what it keeps as pending.
+/// Returns the document's JSON, excluding pending updates.
 fn shown(author: &Author) -> serde_json::Value {
     let all = author.doc.transact().encode_diff_v1(&StateVector::default());
     to_json(Some(&all), &[]).expect("shows")
 }
 
-/// An editor as Yjs is one: what builds on lost updates it keeps aside, and sends with all else.
+/// Simulates a Yjs editor, which keeps updates with missing dependencies pending and includes them in its replies.
 struct Editor {
     author: Author,
     pending: Vec<Bytes>,
@@ -51,7 +51,7 @@ impl Editor {
         }
     }
 
-    /// All that it has and a room with these clocks lacks.
+    /// Returns everything that this editor has and a room with the clocks `known` is missing.
     fn answer(&self, known: &Clocks) -> Bytes {
         let vector = StateVector::decode_v1(&encode_state_vector(known)).expect("decodes");
         let own = Bytes::from(self.author.doc.transact().encode_diff_v1(&vector));
@@ -63,9 +63,9 @@ impl Editor {
     }
 }
 
-/// The editor has after the repair what the room has.
+/// Asserts that the editor's document matches the room's after the repair update.
 fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
-    // Yjs keeps aside blocks; the editor here whole updates, of which the room may have taken a part.
+    // This editor keeps whole updates pending, unlike Yjs, so also apply the parts that the room accepted from them.
     accepted.parts.iter().for_each(|part| author.apply(part));
     accepted.repair.iter().for_each(|repair| author.apply(repair));
     let room = Author::new(5, Habit::KeepsSubdocuments);
@@ -77,7 +77,7 @@ fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
     assert_eq!(shown(author), shown(&room));
 }
 
-/// Writes something large, and beside it something small.
+/// Inserts a large value, in some cases with small content next to it.
 fn paste(author: &Author, random: &mut Random, bytes: u32) {
     let mut txn = author.doc.transact_mut();
     let large = "x".repeat((bytes + random.below(bytes)) as usize);
@@ -118,7 +118,7 @@ fn paste(author: &Author, random: &mut Random, bytes: u32) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Editors with large values, lost updates and many clients.
+    /// Covers editors with large values, lost updates and many clients.
     #[test]
     fn a_room_holds_what_the_editor_shows_after_the_repair(
         seed in any::<u64>(), habit in habit(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
@@ -128,7 +128,7 @@ proptest! {
         let mut editor = Editor::new(habit);
         let known = known.min(server.log.len());
         server.log[..known].iter().for_each(|update| editor.hear(update));
-        // What the editor was sent later has holes.
+        // The editor misses some of the later updates.
         for update in &server.log[known..] {
             if lost == 0 || random.below(8) >= lost {
                 editor.hear(update);
@@ -146,7 +146,7 @@ proptest! {
         prop_assert_eq!(accepted.repair.is_some(), !accepted.left_out.is_empty());
         prop_assert_eq!(accepted.missing.is_empty(), editor.pending.is_empty(), "{:?}", accepted.missing);
 
-        // Others bring what was lost, and the editor the rest.
+        // Other clients deliver the lost updates, then the editor sends the rest.
         for update in &server.log[known..] {
             editor.hear(update);
             let clocks = validate(update).expect("valid");
@@ -162,13 +162,13 @@ proptest! {
     }
 }
 
-/// One client, blocks from clock 0, then what follows.
+/// Encodes an update with the given blocks of client 1, starting at clock 0, and the given delete set.
 fn section(blocks: &[&[u8]], deleted: &[u8]) -> Bytes {
     let head = [1, blocks.len() as u8, 1, 0];
     Bytes::from([&head[..], &blocks.concat(), deleted].concat())
 }
 
-/// An attribute of the root type `content`: the block of a picture with so many bytes.
+/// Encodes a block that sets an attribute of the root type `content` to a picture of `bytes` bytes.
 fn picture(bytes: usize) -> Vec<u8> {
     let mut block = [&[0x28, 1, 7], &b"content"[..], &[3], b"src", &[1, 119]].concat();
     let value = [&b"data:image/png;base64,"[..], &vec![b'A'; bytes]].concat();
@@ -217,12 +217,12 @@ fn values_that_may_not_be_stored_are_left_out_alone() {
         assert_eq!(accepted.left_out.iter().map(ToString::to_string).collect::<Vec<_>>(), [*name]);
         assert_eq!(to_json(None, &accepted.parts).expect("shows")["t"], "b", "{name}");
     }
-    // Where its end is not known nothing behind it can be read.
+    // A block of unknown length makes the rest of the update unreadable.
     let (name, block) = cases[4];
     assert!(accept(&section(&[block], &[0]), None, usize::MAX).is_err(), "{name}");
 }
 
-/// A message can leave out a million parts of one root type, whose name can have as many bytes.
+/// One message can have a million omitted parts in a root type whose name is a million bytes long.
 #[test]
 fn a_long_name_is_told_in_short() {
     let mut block = vec![2, 1];
@@ -234,13 +234,13 @@ fn a_long_name_is_told_in_short() {
     assert_eq!(accepted.left_out.iter().map(ToString::to_string).collect::<Vec<_>>(), [said]);
 }
 
-/// Yjs makes one block of the values that a client has pushed one after the other.
+/// Yjs merges values that a client appends consecutively into one block.
 #[test]
 fn one_value_that_may_not_be_stored_leaves_its_neighbours_alone() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
-    // The room may have got the first value since it asked.
+    // The room may have received the first value after it sent its state vector.
     for known in [0, 1] {
         let clocks = Clocks::from([(YjsClient(1), known)]);
         let accepted = accept(&update, Some(&clocks), usize::MAX).expect("can be read");
@@ -261,7 +261,8 @@ fn a_hole_before_or_behind_all_of_a_clients_blocks_refuses_nothing() {
     assert_eq!(accepted.parts, [&[1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0][..]]);
 }
 
-/// Each letter of client 2 needs one that client 1 lacks. Comparing each with each hole would take minutes.
+/// Each letter of client 2 depends on a missing clock of client 1. Comparing every letter with every gap would take
+/// minutes.
 #[test]
 fn a_message_full_of_holes_takes_no_longer_than_another() {
     const HOLES: u64 = 200_000;
@@ -285,7 +286,7 @@ fn a_message_full_of_holes_takes_no_longer_than_another() {
 #[test]
 fn what_lies_behind_a_hole_waits_for_it() {
     let [a, c, d] = [&[4, 1, 1, b't', 1, b'a'][..], &[0x84, 1, 2, 1, b'c'], &[0x84, 9, 0, 1, b'd']];
-    // Client 1 has lost a clock of its own; 9 wrote behind it, and 5 behind that.
+    // Client 1 has a clock gap. Client 9 depends on a block after the gap, and client 5 depends on client 9.
     let five = [&[2, 5, 0, 4, 1, 1, b't', 1, b'e'], d].concat();
     let nine = [&[1, 9, 0][..], &[0x84, 1, 3, 1, b'd']].concat();
     let one = [&[3, 1, 0][..], a, &[10, 2], c].concat();

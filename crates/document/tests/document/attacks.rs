@@ -1,4 +1,4 @@
-//! Input that has brought yrs down, or that Yjs and yrs read differently, is refused by its reason.
+//! Tests that input which crashed yrs, or which Yjs and yrs interpret differently, is rejected with the right error.
 
 use conclave_document::{UpdateError, admit, validate};
 use conclave_types::limits::MAX_UPDATE_BYTES;
@@ -29,7 +29,7 @@ fn arrays_nested_100_000_deep_are_refused() {
 fn json_nested_deep_is_refused() {
     for (depth, allowed) in [(64, true), (65, false), (10_000, false)] {
         let json = "[".repeat(depth) + &"]".repeat(depth);
-        // Its length, in as few bytes of seven bits as it takes.
+        // Encode the length as a varint.
         let mut len = json.len();
         let mut content = Vec::new();
         while len >= 0x80 {
@@ -62,7 +62,7 @@ fn declared_counts_are_held_against_the_bytes() {
 
 #[test]
 fn a_long_run_costs_no_more_than_its_bytes() {
-    // Seven bytes that delete or collect 2^31 clocks and one more.
+    // A block of a few bytes that claims 2^31 garbage-collected clocks, one more than the limit.
     let beyond = [0x80, 0x80, 0x80, 0x80, 0x08];
     assert_eq!(admit(&[&[1, 1, 1, 0, 0], &beyond[..], &[0]].concat()), Err(UpdateError::Clock { limit: 0x7fff_ffff }));
     let most = [0xff, 0xff, 0xff, 0xff, 0x07];
@@ -148,7 +148,7 @@ fn too_many_bytes_and_clients_are_refused() {
     assert_eq!(validate(&sections(10_001)), Err(UpdateError::TooManyClients { limit: 10_000 }));
 }
 
-/// Two clients, each of whose first elements stands beside the other's.
+/// Two clients whose blocks depend on each other in a cycle.
 #[test]
 fn clients_that_wait_for_each_other_are_refused() {
     let update = |left_of_two: u8| {
@@ -163,7 +163,7 @@ fn clients_that_wait_for_each_other_are_refused() {
 
 #[test]
 fn what_an_update_builds_on_is_told_by_client() {
-    // Client 5 adds 7..9 beside 2:3 and 4:9, and deletes of 5, 6 and 4.
+    // Client 5 adds clocks 7..9 between the elements 2:3 and 4:9, and deletes ranges of clients 5, 6 and 4.
     let update = [&[1, 1, 5, 7, 0xc4, 2, 3, 4, 9, 2, b'h', b'i'][..], &[3, 6, 2, 0, 2, 5, 1, 5, 1, 3, 8, 4, 1, 2, 1]];
     let expected = UpdateClocks {
         added: vec![AddedClocks { client: YjsClient(5), from: 7, to: 9 }],
@@ -199,7 +199,7 @@ proptest! {
         let _ = conclave_document::decode_state_vector(&bytes);
     }
 
-    /// Small numbers, as updates mostly consist of, get further in.
+    /// Real updates consist mostly of small numbers, so such input gets deeper into the parser.
     #[test]
     fn arbitrary_small_numbers_are_read_without_harm(
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),

@@ -1,4 +1,4 @@
-//! Authors who edit with yrs itself, in every way that a client may, and the server's side of their documents.
+//! Test fixtures: authors that make every kind of edit with yrs, and a model of the server's update log.
 
 use bytes::Bytes;
 use conclave_document::admit;
@@ -11,7 +11,7 @@ use yrs::{
     Transact, TransactionMut, Update, WriteTxn, Xml, XmlElementPrelim, XmlFragment, XmlTextPrelim,
 };
 
-/// Choices by a seed (xorshift).
+/// A seeded xorshift random number generator.
 pub struct Random(u64);
 
 impl Random {
@@ -27,19 +27,20 @@ impl Random {
     }
 }
 
-/// How an author's yrs is set up.
+/// The garbage collection setting of an author's yrs document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Habit {
     /// Deleted content is collected, as by default.
     Collects,
-    /// Everything is kept, so that subdocuments may be deleted too: yrs frees those while it still refers to them.
+    /// Garbage collection is off, so that subdocuments can be deleted safely. Otherwise yrs frees them while they are
+    /// still referenced.
     KeepsSubdocuments,
 }
 
 pub struct Author {
     pub doc: Doc,
     habit: Habit,
-    /// How much of the server's log it has seen.
+    /// Number of updates in the server's log that this author has applied.
     pub seen: usize,
 }
 
@@ -52,7 +53,7 @@ impl Author {
         Self { doc: Doc::with_options(options), habit, seen: 0 }
     }
 
-    /// Some edits in one update.
+    /// Makes one to three random edits and returns them as one update.
     pub fn edit(&self, random: &mut Random) -> Bytes {
         let mut txn = self.doc.transact_mut();
         for _ in 0..1 + random.below(3) {
@@ -70,7 +71,7 @@ impl Author {
         clocks(&self.doc.transact().state_vector())
     }
 
-    /// What this author's document holds, as one update.
+    /// Encodes this author's whole document as one update.
     pub fn encode(&self) -> Bytes {
         Bytes::from(self.doc.transact().encode_state_as_update_v1(&StateVector::default()))
     }
@@ -81,7 +82,7 @@ pub fn clocks(vector: &StateVector) -> Clocks {
     known.map(|(client, clock)| (YjsClient(client.get()), u64::from(*clock))).collect()
 }
 
-/// One edit of some kind somewhere.
+/// Makes one random edit.
 fn edit(txn: &mut TransactionMut<'_>, random: &mut Random, habit: Habit) {
     match random.below(12) {
         0..=3 => edit_text(txn, random),
@@ -118,7 +119,8 @@ fn edit_text(txn: &mut TransactionMut<'_>, random: &mut Random) {
             text.format(txn, at, 1 + random.below(len - at), bold);
         }
         3 => drop(text.insert_embed(txn, at, Any::from_json(r#"{"image":[1,2,{"x":"y\"["}]}"#).expect("json"))),
-        // No surrogate pairs: yrs splits one at any position inside it, also where the edit then says nothing of it.
+        // Avoid surrogate pairs: yrs splits a pair if an edit falls inside it, even if the update does not record the
+        // split.
         4 => text.insert(txn, at, "日本é"),
         _ => text.insert(txn, at, ["a", "bc", "hello world"][random.below(3) as usize]),
     }
@@ -185,7 +187,7 @@ fn edit_xml(txn: &mut TransactionMut<'_>, random: &mut Random) {
     }
 }
 
-/// The server's side: what was admitted, and the clocks that it compares.
+/// A model of the server: the admitted updates and the resulting state vector.
 #[derive(Default)]
 pub struct Server {
     pub log: Vec<Bytes>,
@@ -213,7 +215,7 @@ impl Server {
     }
 }
 
-/// Authors who edit at the same time and see each other late: the log that they leave, and what all of them hold.
+/// Simulates authors that edit concurrently and sync late. Returns the server's log and the fully synced authors.
 pub fn session(seed: u64, habit: Habit, edits: usize) -> (Server, Vec<Author>) {
     let mut random = Random::new(seed);
     let mut server = Server::default();

@@ -1,4 +1,4 @@
-//! Changes by programs: what they make of a document, how small they are, and what is refused.
+//! Tests text edits and JSON patches: their results, the size of their updates, and their errors.
 
 use bytes::Bytes;
 use conclave_document::change::{MAX_PATCH_OPERATIONS, Patch, TextEdit};
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use yrs::{Any, Doc, GetString, Map, ReadTxn, StateVector, Text, TextPrelim, Transact, WriteTxn};
 
-/// A document that programs change.
+/// A test document that is changed by text edits and JSON patches.
 #[derive(Default)]
 struct Desk {
     updates: Vec<Bytes>,
@@ -17,7 +17,7 @@ struct Desk {
 
 impl Desk {
     fn change(&mut self, what: &Change) -> Result<Option<Bytes>, ChangeError> {
-        // The client of a leader goes on where it was.
+        // Reuse one Yjs client id for all changes, as a shard leader does.
         let update = change(None, &self.updates, YjsClient(7), what)?;
         if let Some(update) = &update {
             admit(update).expect("what was made here is admitted");
@@ -75,7 +75,7 @@ fn edits_out_of_place_are_refused_with_their_place() {
     assert_eq!(desk.json(), json!({"text": "a🌍b", "map": {"a": 1}}));
 }
 
-/// `a`, a picture, `🌍b`, as an editor writes it. Positions: a 0, picture 1, 🌍 2 to 3, b 4.
+/// Returns the text `a`, an embedded picture, `🌍b`. Positions: `a` is 0, the picture 1, 🌍 2 and 3, `b` 4.
 fn text_with_picture() -> Desk {
     let doc = Doc::new();
     {
@@ -88,7 +88,7 @@ fn text_with_picture() -> Desk {
     Desk { updates: vec![update.into()] }
 }
 
-/// Its characters and, for each embedded value, `#`.
+/// Returns the document's text with `#` for each embed.
 fn pieces(desk: &Desk) -> String {
     let doc = Doc::new();
     let mut txn = doc.transact_mut();
@@ -114,7 +114,7 @@ fn an_embedded_value_counts_as_one_unit_and_half_a_character_is_refused_behind_i
     assert_eq!(error(edit(3, 1)), "edits[0].position: lies between the two units of one character");
     assert_eq!(error(edit(1, 2)), "edits[0].delete: ends between the two units of one character");
     assert_eq!(error(insert(6, "x")), "edits[0].position: is 6, the text has 5 units");
-    // Each edit counts from what the ones before have made.
+    // Each edit's position refers to the text after the previous edits.
     desk.edit(&[insert(1, "🎈"), insert(4, "x"), edit(5, 2)]).unwrap();
     assert_eq!(pieces(&desk), "a🎈#xb");
     let error = desk.edit(&[insert(0, "🌍"), insert(1, "x")]).unwrap_err().to_string();
@@ -183,7 +183,7 @@ fn a_path_leads_into_any_root_type_of_a_new_document() {
     );
 }
 
-/// Yjs keeps nothing of an empty root type, so each step stands on its own.
+/// Yjs stores nothing for an empty root type, so no step can rely on an earlier empty value.
 #[test]
 fn a_document_is_built_step_by_step_from_empty_values() {
     let mut desk = Desk::default();
@@ -248,7 +248,7 @@ fn a_patch_changes_no_more_than_it_says() {
     desk.patch(&json!([{"op": "add", "path": "/text", "value": "the quick brown fox"}])).unwrap();
     desk.patch(&json!([{"op": "add", "path": "/board", "value": {"cards": [{"t": "one"}, {"t": "two"}], "n": 1}}]))
         .unwrap();
-    // Somebody else types at the end at the same time.
+    // Another client concurrently types at the end.
     let mut other = Replica::new(YjsClient(9));
     desk.updates.iter().for_each(|update| drop(other.apply(update).unwrap()));
     let typed = other.insert("text", 19, "!").unwrap();
@@ -324,7 +324,7 @@ fn copies_of_copies_end_at_a_limit() {
     assert_eq!(desk.patch(&long).unwrap_err().to_string(), format!("operations[0].value: {rule}"));
 }
 
-/// A thousand copies of such a text would be gigabytes before the update could be measured.
+/// A thousand copies of this text would use gigabytes before the update's size could be checked.
 #[test]
 fn copies_count_what_their_json_does_not_show() {
     let doc = Doc::new();
@@ -343,7 +343,7 @@ fn copies_count_what_their_json_does_not_show() {
     assert_eq!(desk.patch(&copies(10)), Err(ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 }));
 }
 
-/// Each operation looks for its place from the document's beginning.
+/// Each operation scans the document from the beginning to find its position.
 #[test]
 fn a_large_document_takes_fewer_operations_at_once() {
     let mut desk = Desk::default();
@@ -374,7 +374,7 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
-/// What a root type can be.
+/// Generates an object or array, which can be the value of a root type.
 fn container() -> impl Strategy<Value = Value> {
     value().prop_filter("neither object nor array", |value| value.is_object() || value.is_array())
 }
@@ -396,11 +396,11 @@ fn step() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    /// Step by step the same as a library that patches plain JSON.
+    /// Compares the result of each operation with the `json_patch` library.
     #[test]
     fn a_patch_does_what_it_does_to_plain_json(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
         let mut desk = Desk::default();
-        // A root type that holds nothing has no kind, so this one always holds something.
+        // An empty root type has no kind, so the key `keep` keeps this one non-empty.
         let mut plain = json!({"r": {"keep": 1, "a": start}});
         desk.patch(&json!([{"op": "add", "path": "/r", "value": plain["r"]}])).unwrap();
         for step in steps {
@@ -408,7 +408,7 @@ proptest! {
             let before = plain.clone();
             let expected = json_patch::patch(&mut plain, &patch);
             if expected.is_err() {
-                // It forgets what a move has taken when its end fails.
+                // `json_patch` does not restore the source of a move whose destination is invalid.
                 plain = before;
             }
             let done = desk.patch(&json!([step]));
@@ -417,13 +417,14 @@ proptest! {
         }
     }
 
-    /// The same for a patch as a whole, which may empty the root type and go on with it.
+    /// Compares a whole patch with `json_patch`. The patch may empty the root type and then fill it again.
     #[test]
     fn a_patch_goes_on_with_what_it_has_emptied(start in container(), steps in proptest::collection::vec(step(), 1..6)) {
         let whole = [vec![json!({"op": "add", "path": "/r", "value": start})], steps].concat();
         let patch: json_patch::Patch = serde_json::from_value(json!(whole)).unwrap();
         let mut plain = json!({});
-        // Without its undo, which panics after some moves. Only the result of a success is looked at.
+        // Use the variant without rollback, because the rollback panics after some moves. Only successful results are
+        // compared.
         let expected = json_patch::patch_unsafe(&mut plain, &patch);
         let mut desk = Desk::default();
         let done = desk.patch(&json!(whole));

@@ -1,4 +1,4 @@
-//! Documents of very many clients, each of whom builds on another.
+//! Tests documents with very many clients, each of which depends on the previous client.
 
 use bytes::Bytes;
 use conclave_document::{admit, compact, diff, to_json};
@@ -6,7 +6,7 @@ use conclave_types::{Clocks, YjsClient};
 
 use crate::nesting::{number, on_a_small_stack};
 
-/// Client `client` writes a letter behind that of the client before it.
+/// Appends a section in which `client` inserts a letter after the previous client's letter.
 pub fn section(client: u64, update: &mut Vec<u8>) {
     update.push(1);
     number(client, update);
@@ -27,7 +27,8 @@ fn one(client: u64) -> Bytes {
     Bytes::from(update)
 }
 
-/// yrs takes the highest client first, so all wait for the lowest; then it finds each section empty, one by one.
+/// yrs starts with the highest client, so all sections wait for the lowest. It then recurses once per exhausted
+/// section.
 #[test]
 fn many_clients_that_wait_for_each_other_do_not_overflow_the_stack() {
     const CLIENTS: u64 = 10_000;

@@ -1,4 +1,4 @@
-//! Differences of two states make one into the other, and say no more than what differs.
+//! Tests that the comparison of two states turns one into the other and contains only real differences.
 
 use bytes::Bytes;
 use conclave_document::compare::{Comparison, TextChange};
@@ -16,7 +16,7 @@ fn change(at: u32, deleted: &str, inserted: &str) -> TextChange {
     TextChange { at, deleted: deleted.to_owned(), inserted: inserted.to_owned() }
 }
 
-/// Root types that hold something.
+/// Returns the JSON of the non-empty root types.
 fn held(updates: &[Bytes]) -> Value {
     let mut json = to_json(None, updates).unwrap();
     let is_nothing = |value: &Value| ["\"\"", "[]", "{}"].contains(&value.to_string().as_str());
@@ -24,7 +24,7 @@ fn held(updates: &[Bytes]) -> Value {
     json
 }
 
-/// Does what a comparison says, as a program would: texts by positions of UTF-16 units, then the patch.
+/// Applies a comparison as a client would: first the text changes at their UTF-16 positions, then the patch.
 fn follow(mut json: Value, comparison: &Comparison) -> Value {
     for (root, changes) in &comparison.texts {
         let mut text: Vec<u16> = json[root].as_str().unwrap_or_default().encode_utf16().collect();

@@ -1,4 +1,4 @@
-//! Whatever authors do at the same time, all copies end up equal, however they came by the updates.
+//! Tests that all copies of a document converge after concurrent edits, however they received the updates.
 
 use conclave_document::{Edit, Replica, compact, covers, diff, to_json, validate};
 use conclave_types::{Clocks, YjsClient};
@@ -12,7 +12,7 @@ pub fn habit() -> impl Strategy<Value = Habit> {
     prop_oneof![Just(Habit::Collects), Just(Habit::KeepsSubdocuments)]
 }
 
-/// A document as text: what two copies are compared by.
+/// Returns the author's document as JSON, for comparing two copies.
 pub fn shown(author: &Author) -> serde_json::Value {
     to_json(Some(&author.encode()), &[]).expect("shows")
 }
@@ -21,7 +21,7 @@ pub fn deleted(author: &Author) -> yrs::IdSet {
     author.doc.transact().snapshot().delete_set
 }
 
-/// Positions in a text that split no character.
+/// Returns the UTF-16 positions of all character boundaries in a text.
 fn places(text: &str) -> Vec<u32> {
     let ends = text.chars().scan(0, |end, character| {
         *end += character.len_utf16() as u32;
@@ -55,13 +55,14 @@ proptest! {
         copy.apply(&whole);
         prop_assert_eq!(copy.clocks(), server.clocks.clone());
         prop_assert_eq!(deleted(&copy), deleted(&authors[0]));
-        // Edits go on from it.
+        // The compacted document can still be edited.
         let update = copy.edit(&mut Random::new(seed));
         authors[0].apply(&update);
         prop_assert_eq!(shown(&copy), shown(&authors[0]));
     }
 
-    /// As a client joins that was away since `left`: part of the base, and what of the tail it lacks.
+    /// A client that disconnected after `left` updates rejoins. It gets a diff of the base and the missing tail
+    /// updates.
     #[test]
     fn what_a_client_lacks_brings_it_up_to_date(seed in any::<u64>(), habit in habit(), left in 0_usize..80, cut in 0_usize..80) {
         let (server, authors) = session(seed, habit, 80);
@@ -81,7 +82,7 @@ proptest! {
         prop_assert_eq!(shown(&old), shown(&authors[0]));
     }
 
-    /// While nobody else edits it writes its updates itself: yrs must read the same from them.
+    /// A sole writer encodes its updates without yrs, so check that yrs reads the same text from them.
     #[test]
     fn a_replica_alone_writes_what_it_means(seed in any::<u64>(), steps in 1_usize..400) {
         let mut random = Random::new(seed);
@@ -107,7 +108,7 @@ proptest! {
             other.apply(update).expect("applies");
         }
         prop_assert_eq!(&other.text("text"), &text);
-        // It goes on the same when it is no longer alone.
+        // The replica keeps working after another client has edited the document.
         let elsewhere = other.insert("text", 0, "other ").expect("inserts");
         replica.apply(&elsewhere).expect("applies");
         other.apply(&replica.insert("text", 6, "own ").expect("inserts")).expect("applies");
@@ -156,7 +157,7 @@ fn follow(replica: &mut Replica, seen: &mut usize, server: &Server) {
     *seen = server.log.len();
 }
 
-/// The server's clocks after its first updates.
+/// Returns the server's state vector after its first `updates` updates.
 pub fn clocks_of(server: &Server, updates: usize) -> Clocks {
     let mut earlier = Server::default();
     for update in &server.log[..updates] {

@@ -1,4 +1,4 @@
-//! What is claimed of documents as a whole: attacks are refused, real updates are not, and all copies agree.
+//! Integration tests for documents: malicious updates are rejected, real updates are accepted, and all copies converge.
 
 mod accept;
 mod attacks;

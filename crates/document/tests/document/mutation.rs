@@ -1,4 +1,4 @@
-//! Updates that were tampered with: what is admitted does no harm when it is applied.
+//! Tests that a corrupted update which passes admission can be applied safely.
 
 use std::panic::catch_unwind;
 
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::author::{Habit, Random, session};
 
-/// Changes a few bytes: another value, one more, one less, a piece twice.
+/// Corrupts an update by changing, inserting or removing a few bytes.
 pub fn mutate(update: &[u8], random: &mut Random) -> Bytes {
     let mut bytes = update.to_vec();
     for _ in 0..1 + random.below(3) {
@@ -58,7 +58,8 @@ proptest! {
                     prop_assert!(!replica.has_pending());
                     prop_assert_eq!(replica.clocks(), known);
                 }
-                // An element before one that stands left of it: only the document tells, and nothing is replaced then.
+                // An element's right neighbour may be left of it. Only the document reveals this, and compaction then
+                // keeps the old base.
                 Err(CompactionError::Different) => {}
                 Err(error) => prop_assert!(false, "seed {seed}: {error:?} of {tampered:?} made of {valid:?}"),
             }

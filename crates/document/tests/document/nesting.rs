@@ -1,4 +1,4 @@
-//! Shared types nested without end neither overflow a stack nor make a document unreadable.
+//! Tests that arbitrarily deep nesting neither overflows the stack nor makes a document unreadable.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -17,7 +17,7 @@ pub fn number(mut number: u64, bytes: &mut Vec<u8>) {
     bytes.push(number as u8);
 }
 
-/// Arrays, each inside the one before, from clock `from`.
+/// Encodes `count` arrays, each nested in the previous one, starting at clock `from`.
 pub fn nested(from: u64, count: u64) -> Bytes {
     let mut update = vec![1];
     number(count, &mut update);
@@ -45,25 +45,25 @@ fn delete_all(clocks: u64) -> Bytes {
 
 const TOO_DEEP: UpdateError = UpdateError::TypeNesting { limit: MAX_NESTED_TYPES };
 
-/// On so little stack that recursion over the depth allowed must have room to spare in a thread's 2 MiB.
+/// Runs `test` on a 512 KiB stack. Passing shows that a normal 2 MiB thread stack has room to spare.
 #[expect(clippy::disallowed_methods, reason = "a thread with little stack is what is tested")]
 pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
     let thread = std::thread::Builder::new().stack_size(512 << 10).spawn(test).expect("spawns");
     thread.join().expect("no panic");
 }
 
-/// Written one by one, each passes the check of its update.
+/// Each type arrives in its own update, so each update passes the nesting check.
 #[test]
 fn a_document_of_a_hundred_thousand_nested_types_is_read_as_deep_as_may_be() {
     on_a_small_stack(|| {
-        // The root type, and the last in a type that is nested as deep as may be.
+        // The two extra levels are the root type and the type inside the deepest allowed parent.
         const DEEPEST: usize = MAX_NESTED_TYPES + 2;
         let tail: Vec<Bytes> = (0..100_000).map(|clock| nested(clock, 1)).collect();
         let clocks = Clocks::from([(CLIENT, 100_000)]);
         assert_eq!(depth(None, &tail), DEEPEST);
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), DEEPEST);
-        // And can be repaired.
+        // Deleting the nested types repairs the document.
         let base = compact(Some(&base), &[delete_all(100_000)], &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
         assert!(base.len() < 100, "{} bytes", base.len());
@@ -74,7 +74,7 @@ fn a_document_of_a_hundred_thousand_nested_types_is_read_as_deep_as_may_be() {
     });
 }
 
-/// How deep a document's arrays are nested as JSON, which takes stack to print and to drop.
+/// Returns the array nesting depth of the document's JSON. Printing and dropping that JSON needs a large stack.
 fn depth(base: Option<&[u8]>, tail: &[Bytes]) -> usize {
     with_stack(|| {
         let json = to_json(base, tail).expect("shows").to_string();
@@ -103,7 +103,7 @@ fn a_thread_of_300_replies_is_read_edited_and_deleted_on_a_small_stack() {
     });
 }
 
-/// Depth is inherited from neighbours, and many types side by side are not deep.
+/// A type inherits its neighbours' depth, so many sibling types do not count as deep nesting.
 #[test]
 fn many_types_beside_each_other_are_not_deep() {
     let mut update = vec![1];

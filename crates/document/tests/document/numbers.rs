@@ -1,4 +1,4 @@
-//! Values that are written come back as they were, whoever wrote them, and whoever reads them.
+//! Tests that values round-trip between Yjs editors and the JSON API.
 
 use bytes::Bytes;
 use conclave_document::change::Patch;
@@ -9,7 +9,7 @@ use yrs::any::Number;
 use yrs::updates::decoder::Decode;
 use yrs::{Any, Doc, Map, MapRef, Out, ReadTxn, StateVector, Transact, Update, WriteTxn};
 
-/// What the document shows of a value that an editor has put into a map.
+/// Stores a value in a map with yrs and returns its JSON rendering.
 fn shown(value: impl Into<Any>) -> String {
     let (doc, value): (Doc, Any) = (Doc::new(), value.into());
     doc.get_or_insert_map("map").insert(&mut doc.transact_mut(), "v", value);
@@ -21,7 +21,8 @@ fn patch(text: &str) -> Result<Bytes, ChangeError> {
     Ok(change(None, &[], YjsClient(1), &Change::Patch(Patch::parse(text)?))?.expect("it changes something"))
 }
 
-/// The JSON of a value that a program has put into a map by this text, and what an editor finds there.
+/// Writes the JSON text `value` into a map with a patch. Returns its JSON rendering and the value that a Yjs editor
+/// reads.
 fn written(value: &str) -> (String, Any) {
     let update = patch(&format!(r#"[{{"op":"add","path":"/map/v","value":{value}}}]"#)).unwrap();
     let doc = Doc::new();
@@ -38,7 +39,7 @@ fn whole_numbers_are_shown_without_a_fraction_however_they_are_kept() {
         assert_eq!(shown(Any::Number(Number::Int(number))), number.to_string());
         assert_eq!(shown(Any::Number(Number::Float(number as f64))), number.to_string());
     }
-    // A BigInt of Yjs is exact beyond that, and nanoseconds are whole too.
+    // A Yjs BigInt is exact above 2^53, and a nanosecond timestamp stored as a float also prints as an integer.
     assert_eq!(shown(Any::Number(Number::Int(i64::MAX - 1))), "9223372036854775806");
     assert_eq!(shown(Any::Number(Number::Float(1_766_519_176e9))), "1766519176000000000");
     assert_eq!(shown(Any::Number(Number::Float(-0.0))), "0");
@@ -127,7 +128,7 @@ fn bytes_and_what_json_does_not_know_have_one_form() {
     assert_eq!(shown(Any::Undefined), "null");
 }
 
-/// A move goes through JSON in words only: an editor finds the same bytes, and text that is still shared.
+/// A JSON Patch move or copy preserves Yjs types: bytes stay bytes, and shared text stays shared text.
 #[test]
 fn what_is_moved_or_copied_stays_what_it_was() {
     let doc = Doc::new();

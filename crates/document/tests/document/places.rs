@@ -1,12 +1,12 @@
-//! Elements that an update puts where they cannot be: yrs would link them across types, and read freed memory once one
-//! of these is collected.
+//! Tests updates that claim impossible positions. yrs would link such elements across types, and read freed memory once
+//! one of the types is garbage-collected.
 
 use bytes::Bytes;
 use conclave_document::{Replica, admit, compact, to_json};
 use conclave_types::{Clocks, YjsClient};
 use serde_json::json;
 
-/// Kinds of elements, and what is said of their place.
+/// Content kinds and position flags of a block's info byte.
 const TEXT: u8 = 4;
 const TYPE: u8 = 7;
 const VALUES: u8 = 8;
@@ -16,7 +16,7 @@ const BEHIND: u8 = 0x80;
 const MAP: u8 = 1;
 const ARRAY: u8 = 0;
 
-/// Blocks of client 1.
+/// Encodes an update with these blocks of client 1, starting at clock `from`.
 fn adding(from: u8, blocks: &[&[u8]]) -> Bytes {
     Bytes::from([&[1, blocks.len() as u8, 1, from], blocks.concat().as_slice(), &[0]].concat())
 }
@@ -25,7 +25,7 @@ fn deleting(clock: u8, len: u8) -> Bytes {
     Bytes::from(vec![0, 1, 1, 1, clock, len])
 }
 
-/// Compacts after each update, and once at the end: it reads the same.
+/// Returns the document's JSON, and asserts that compacting once or twice does not change it.
 fn shown(tail: &[Bytes], clocks: u64) -> serde_json::Value {
     tail.iter().for_each(|update| drop(admit(update).expect("admitted")));
     let shown = to_json(None, tail).expect("shows");
@@ -36,7 +36,7 @@ fn shown(tail: &[Bytes], clocks: u64) -> serde_json::Value {
     shown
 }
 
-/// A map in a list (clock 0) with an element (1) and a key (2).
+/// Encodes a map (clock 0) inside a list. The map has a list item (clock 1) and a keyed entry (clock 2).
 fn map() -> Bytes {
     let map = [TYPE, 1, 1, b'l', MAP];
     let element = [TEXT, 0, 1, 0, 1, b'e'];
@@ -49,7 +49,7 @@ fn an_element_between_a_list_and_a_key_is_in_the_list() {
     let between = adding(3, &[&[TEXT | BEHIND | BEFORE, 1, 1, 1, 2, 1, b'x']]);
     let mut tail = vec![map(), between];
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": "v" }] }));
-    // yrs took the key away from its value, which outlived its map.
+    // Regression: yrs detached the value from its key, so the value outlived its map.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 4), json!({ "l": [] }));
     tail.push(adding(4, &[&[TEXT | BEHIND, 1, 2, 1, b'y']]));
@@ -64,7 +64,7 @@ fn an_element_between_two_types_outlives_the_one_that_it_is_before() {
     let tail = [adding(0, &arrays), adding(2, &elements), adding(4, &[&between]), deleting(1, 1)];
     assert_eq!(shown(&tail[..3], 5), json!({ "l": [[true, null], [false]] }));
     assert_eq!(shown(&tail, 5), json!({ "l": [[true, null]] }));
-    // The same if the one it is before was collected when it came.
+    // The result is the same if the right neighbour was garbage-collected before the element arrived.
     let clocks = Clocks::from([(YjsClient(1), 4)]);
     let base = compact(None, &[&tail[..2], &tail[3..]].concat(), &clocks).expect("compacts");
     assert_eq!(to_json(Some(&base), &tail[2..3]), Ok(json!({ "l": [[true, null]] })));
@@ -87,12 +87,12 @@ fn of_several_elements_under_one_key_the_last_counts() {
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": null }] }));
     tail.push(adding(4, &[&beside]));
     shown(&tail, 5);
-    // yrs deleted the last alone with its map; the others outlived it.
+    // Regression: yrs deleted only the last value with the map, so the other values outlived the map.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 5), json!({ "l": [] }));
 }
 
-/// An update that brings something new may repeat what is known.
+/// An update may repeat known elements together with new ones.
 #[test]
 fn what_is_repeated_beside_an_amended_element_stays() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
@@ -106,7 +106,7 @@ fn what_is_repeated_beside_an_amended_element_stays() {
     assert_eq!(to_json(Some(&base), &[]), Ok(json!({ "t": "a", "m": { "k": false } })));
 }
 
-/// A server refuses such an update; a client may be told it.
+/// The server rejects such an update, but a client may still receive one.
 #[test]
 fn what_goes_on_known_elements_is_behind_them() {
     let mut replica = Replica::new(YjsClient(9));
@@ -115,7 +115,7 @@ fn what_goes_on_known_elements_is_behind_them() {
     replica.apply(&adding(1, &[&elsewhere])).expect("applies");
     let all = replica.diff(&Clocks::new()).expect("encodes");
     assert_eq!(replica.clocks(), Clocks::from([(YjsClient(1), 4)]));
-    // The key held one element, and holds what is behind it now.
+    // The key's value is now the last element that was appended after the old value.
     assert_eq!(to_json(Some(&all), &[]), Ok(json!({ "l": [{ "k": "g" }] })));
 }
 

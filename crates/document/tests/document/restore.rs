@@ -1,4 +1,4 @@
-//! Documents restored to an earlier state: they read as they did, by an edit that leaves alone what others do.
+//! Tests that a restore brings back the earlier content and preserves concurrent edits.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use crate::author::{Author, Habit, session};
 
 const RESTORER: YjsClient = YjsClient(9);
 
-/// What the updates make, with the formats of its text.
+/// Returns the document's JSON and text formatting as a string, for comparison.
 fn reads(updates: &[Bytes]) -> String {
     let author = Author::new(1 << 40, Habit::Collects);
     updates.iter().for_each(|update| author.apply(update));
     let txn = author.doc.transact();
     let text = txn.get_text("text").map(|text| text.diff(&txn, YChange::identity)).unwrap_or_default();
-    // How a text is cut into pieces of the same format says nothing.
+    // Merge adjacent pieces with equal formatting, because their boundaries do not matter.
     let mut pieces: Vec<(String, String)> = Vec::new();
     for piece in text {
         let formats: BTreeMap<_, _> = piece.attributes.iter().flat_map(|attrs| attrs.iter()).collect();
@@ -33,7 +33,7 @@ fn reads(updates: &[Bytes]) -> String {
         }
     }
     let mut json = to_json(None, updates).unwrap();
-    // A root type that holds nothing may be known or not, and what it would hold is not.
+    // Ignore empty root types: a document may or may not list them, and their kind is unknown.
     let is_nothing = |value: &serde_json::Value| ["\"\"", "[]", "{}"].contains(&value.to_string().as_str());
     json.as_object_mut().unwrap().retain(|_, value| !is_nothing(value));
     format!("{json} {pieces:?}")
@@ -87,14 +87,14 @@ fn what_stands_in_both_is_not_touched() {
     log.push(author.insert("text", 100, "new words ").unwrap());
     let update = restore(whole(&log), whole(&past), RESTORER).unwrap().unwrap();
     assert!(update.len() < 60, "{} bytes", update.len());
-    // Somebody types at the end meanwhile: that stays.
+    // Text typed concurrently at the end must survive the restore.
     let end = author.text("text").len() as u32;
     log.push(author.insert("text", end, "And I go on.").unwrap());
     log.push(update);
     assert_eq!(to_json(None, &log).unwrap()["text"], format!("{paragraphs}And I go on."));
 }
 
-/// Undo takes back elements, not letters: what somebody typed is the same as before, though the word around it changed.
+/// Undo works by Yjs id, so unchanged characters must keep their ids even if the surrounding word changed.
 #[test]
 fn what_was_typed_is_not_typed_again() {
     let mut ada = Replica::new(YjsClient(1));
@@ -104,13 +104,13 @@ fn what_was_typed_is_not_typed_again() {
     log.push(ada.insert("text", 3, "ef").unwrap());
     let update = restore(whole(&log), whole(&past), RESTORER).unwrap().unwrap();
     assert_eq!(to_json(None, &[log.clone(), vec![update.clone()]].concat()).unwrap()["text"], "abc🌍");
-    // Before she hears of it she takes back her second word.
+    // Ada deletes her second word before she receives the restore.
     log.push(ada.delete("text", 0, 3).unwrap());
     log.push(update);
     assert_eq!(to_json(None, &log).unwrap()["text"], "ab");
 }
 
-/// As ProseMirror keeps a heading: its level is a number, and stays one.
+/// Uses a heading as ProseMirror stores it. Its level attribute must remain a number.
 #[test]
 fn what_editors_keep_in_xml_comes_back_as_it_was() {
     let author = Author::new(1, Habit::Collects);

@@ -1,4 +1,4 @@
-//! How large a compacted document is beside what Yjs would keep of it.
+//! Compares the size of a compacted document with the size that yrs itself produces.
 
 use std::fs::File;
 use std::path::Path;
@@ -12,10 +12,10 @@ use yrs::{Text, Transact};
 
 use crate::author::{Author, Habit, session};
 
-/// Updates of one compaction; a host merges no fewer and goes on from what it has made.
+/// Number of updates per compaction. A host merges at least this many into the previous base.
 const TAIL: usize = 16 << 10;
 
-/// A recorded paper of one author where `CONCLAVE_TRACES` names the folder of it, else some edits of four.
+/// Returns a recorded single-author trace if `CONCLAVE_TRACES` is set, otherwise random edits by four authors.
 fn written() -> (Vec<Bytes>, Author) {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(&Path::new(&folder).join("automerge-paper.json.gz")),

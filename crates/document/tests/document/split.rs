@@ -1,4 +1,4 @@
-//! The parts of an update that is too large can be sent one after the other, and say the same as the whole.
+//! Tests that the parts of a split update apply in sequence and are equivalent to the whole update.
 
 use bytes::Bytes;
 use conclave_document::{Replica, UpdateError, admit, collect, split, to_json, validate};
@@ -12,10 +12,10 @@ use crate::convergence::{clocks_of, deleted, habit, shown};
 use crate::mutation::mutate;
 use crate::nesting::number;
 
-/// Everything in the sessions that cannot be cut is smaller.
+/// A part size that is larger than every indivisible element in the test sessions.
 const SMALL_PART_BYTES: usize = 100;
 
-/// Splits what is lacking of a document, sends the parts to it, and compares the outcome with that of the whole.
+/// Splits `whole`, applies the parts after `log`, and asserts that the result equals applying `whole`.
 fn check(log: &[Bytes], whole: &Bytes, max_bytes: usize) -> Vec<Bytes> {
     let parts = split(whole, max_bytes).unwrap_or_else(|error| panic!("{max_bytes}: {error}"));
     let (mut server, mut other) = (Server::default(), Server::default());
@@ -46,7 +46,7 @@ fn copy(log: &[Bytes]) -> Author {
     copy
 }
 
-/// Authors who edit at once, then paste much, and again edit at once what they pasted.
+/// Simulates authors that edit concurrently and then repeatedly paste large content into each other's pastes.
 fn large_session(seed: u64, habit: Habit) -> (Server, Vec<Author>) {
     let (mut server, mut authors) = session(seed, habit, 40);
     let mut random = Random::new(seed ^ 0x5e);
@@ -66,7 +66,7 @@ fn large_session(seed: u64, habit: Habit) -> (Server, Vec<Author>) {
 fn paste(author: &Author, random: &mut Random) -> Bytes {
     let mut txn = author.doc.transact_mut();
     let times = 1 + random.below(300);
-    // Of characters of two units alone, so that no position splits one.
+    // This text has only surrogate pairs, so an even position never splits a character.
     let emoji = txn.get_or_insert_text("emoji");
     let len = emoji.len(&txn) / 2;
     emoji.insert(&mut txn, random.below(len + 1) * 2, &"🙂𝄞".repeat(times as usize));
@@ -86,7 +86,7 @@ fn paste(author: &Author, random: &mut Random) -> Bytes {
     Bytes::from(txn.encode_update_v1())
 }
 
-/// Writes at the end of what is pasted.
+/// Appends to each pasted text and array.
 fn append(author: &Author) -> Bytes {
     let mut txn = author.doc.transact_mut();
     for root in ["emoji", "text"] {
@@ -123,7 +123,7 @@ proptest! {
         check(&server.log[..left], &whole, max);
     }
 
-    /// Somebody who has the first parts writes beside them: between two pieces of a block as well.
+    /// A client that has only the first parts makes edits, including between two pieces of a split block.
     #[test]
     fn edits_between_the_parts_are_where_the_whole_has_them(
         seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
@@ -131,7 +131,7 @@ proptest! {
         let (_, authors) = large_session(seed, habit);
         let whole = authors[0].encode();
         let parts = split(&whole, max).expect("splits");
-        // Both greater and smaller than those whose blocks it writes beside.
+        // Try client ids below and above those of the neighbouring blocks.
         for client in [2, 1 << 50] {
             let late = Author::new(client, Habit::KeepsSubdocuments);
             let (before, rest) = parts.split_at(after * parts.len() / 100);
@@ -147,7 +147,7 @@ proptest! {
         }
     }
 
-    /// Who keeps what they deleted sends it; a document without it reads the same.
+    /// An editor without garbage collection sends deleted content. Removing that content must not change the document.
     #[test]
     fn what_is_collected_before_it_is_sent_is_not_missed(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
         let (_, authors) = large_session(seed, Habit::KeepsSubdocuments);
@@ -173,7 +173,8 @@ proptest! {
         }
     }
 
-    /// What is valid is split into what is valid and in order; what is not is refused for the same reason.
+    /// A valid update splits into valid parts in causal order. An invalid update fails with the same error as in
+    /// `validate`.
     #[test]
     fn a_tampered_update_is_split_well_or_refused(seed in any::<u64>(), max in 0_usize..400) {
         let (_, authors) = session(seed, Habit::Collects, 20);
@@ -197,7 +198,8 @@ proptest! {
     }
 }
 
-/// Each part is valid and builds on what the whole builds on and the parts before it alone; together they add the same.
+/// Asserts that each part is valid, depends only on earlier parts or on the whole update's dependencies, and that the
+/// parts add the same clocks as the whole.
 fn in_order(update: &Bytes, max: usize) {
     let whole = validate(update);
     let parts = match split(update, max) {
@@ -226,7 +228,7 @@ fn in_order(update: &Bytes, max: usize) {
     assert_eq!(deletes, whole.deletes);
 }
 
-/// One client, blocks from clock 0, then what follows.
+/// Encodes an update with the given blocks of client 1, starting at clock 0, and the given delete set.
 fn section(blocks: &[&[u8]], deleted: &[u8]) -> Bytes {
     let head = [1, blocks.len() as u8, 1, 0];
     Bytes::from([&head[..], &blocks.concat(), deleted].concat())
@@ -242,11 +244,11 @@ fn an_update_that_fits_is_not_copied() {
 
 #[test]
 fn a_block_is_cut_as_yjs_cuts_it() {
-    // Two clients' elements stand around the text: 7:0 and 9:0.
+    // The text's neighbours are the elements 7:0 and 9:0 of two other clients.
     let text = Bytes::from([&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 9][..], "a𝄞𝄞".as_bytes(), &[0]].concat());
     let first = [&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 5], "a𝄞".as_bytes(), &[0]].concat();
     let second = [&[1, 1, 1, 3, 0xc4, 1, 2, 9, 0, 4], "𝄞".as_bytes(), &[0]].concat();
-    // One byte more would hold half a character.
+    // Up to three more bytes must not change the split, because they would hold only part of a character.
     for max in [first.len(), first.len() + 3] {
         assert_eq!(split(&text, max), Ok(vec![Bytes::from(first.clone()), Bytes::from(second.clone())]));
     }
@@ -293,7 +295,7 @@ fn deletions_come_last_and_are_cut_by_range() {
 
 #[test]
 fn a_client_that_waits_for_another_comes_after_it() {
-    // Higher clients first, as Yjs writes them, each behind the last letter of the one below.
+    // Encode the highest client first, as Yjs does. Each client's letter follows the letter of the next lower client.
     const CLIENTS: u64 = 25_000;
     let mut all = Vec::new();
     number(CLIENTS, &mut all);
@@ -301,7 +303,7 @@ fn a_client_that_waits_for_another_comes_after_it() {
     all.push(0);
     let all = Bytes::from(all);
     assert_eq!(validate(&all), Err(UpdateError::TooManyClients { limit: MAX_UPDATE_CLIENTS }));
-    // Too many clients, though not too many bytes.
+    // The update exceeds the client limit but not the size limit.
     assert!(all.len() < MAX_UPDATE_BYTES);
     for max in [MAX_UPDATE_BYTES, 10_000] {
         let mut server = Server::default();
@@ -333,7 +335,7 @@ fn a_document_larger_than_an_update_is_split_by_the_limit_of_an_update() {
     let late = Author::new(9, Habit::Collects);
     replica.insert("text", 0, "between").expect("inserts");
     late.apply(&replica.diff(&Clocks::new()).expect("diff"));
-    // Pasted between others' letters, and then typed into.
+    // Paste a large text into the middle of a word, then let another client edit the pasted text.
     replica.insert("text", 3, &"𝄞 and words ".repeat(500_000)).expect("inserts");
     late.apply(&replica.diff(&late.clocks()).expect("diff"));
     let typed = late.doc.get_or_insert_text("text");
@@ -367,7 +369,7 @@ fn what_others_write_where_a_block_is_cut_stays_in_it() {
     }
 }
 
-/// Where nothing is collected, values that were replaced become one block under the key.
+/// Without garbage collection, a key's overwritten values merge into one block.
 #[test]
 fn values_that_were_replaced_are_cut_and_stay_replaced() {
     let author = Author::new(1, Habit::KeepsSubdocuments);
@@ -383,7 +385,7 @@ fn values_that_were_replaced_are_cut_and_stay_replaced() {
     assert_eq!(to_json(None, &parts).expect("shows")["map"]["key"], 99);
 }
 
-/// Each takes two bytes and more, and ten times as many of memory.
+/// Each deleted range takes at least two bytes in the message, and ten times as much memory.
 #[test]
 fn a_message_of_more_elements_than_anybody_writes_is_refused() {
     let deleting = |ranges: u64| {

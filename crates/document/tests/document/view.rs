@@ -1,4 +1,4 @@
-//! What a document shows as JSON.
+//! Tests the JSON rendering of documents.
 
 use bytes::Bytes;
 use conclave_document::to_json;

@@ -1,7 +1,7 @@
-//! Bytes of values that one patch may still write.
+//! Limits the number of bytes that one patch may write.
 //!
-//! A few copies of copies would otherwise fill the memory. The JSON of a value counts what it shows; formats of texts, and
-//! what is embedded in them, it does not show.
+//! Without a limit, a few copies of copies would exhaust memory. A value's JSON size omits text formatting and embeds,
+//! so these are counted separately.
 
 use yrs::types::text::YChange;
 use yrs::{Any, Array, GetString, Map, Out, ReadTxn, Text, TextRef, XmlFragment, XmlOut};
@@ -11,13 +11,13 @@ use crate::view;
 pub struct Budget(pub usize);
 
 impl Budget {
-    /// Takes so many bytes. None if fewer are left.
+    /// Subtracts `bytes` from the budget. Returns `None` if the budget is too small.
     pub fn spend(&mut self, bytes: usize) -> Option<()> {
         self.0 = self.0.checked_sub(bytes)?;
         Some(())
     }
 
-    /// Takes what a copy of a value has and its JSON does not show.
+    /// Subtracts the size of the formatting and embeds that a copy of `value` contains but its JSON omits.
     pub fn spend_hidden(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
         match value {
             Out::YMap(map) => map.iter(txn).try_for_each(|(_, entry)| self.spend_hidden(&entry, txn)),
@@ -37,7 +37,7 @@ impl Budget {
     fn spend_text(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
-            // A copy has them anew for each piece.
+            // A copy repeats the formatting attributes for each text chunk.
             for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
                 self.spend(name.len())?;
                 self.spend_value(format)?;
@@ -51,7 +51,7 @@ impl Budget {
                 }
             }
         }
-        // A string can be embedded, too.
+        // Also count embedded strings, which `get_string` omits.
         self.spend(strings.saturating_sub(text.get_string(txn).len()))
     }
 

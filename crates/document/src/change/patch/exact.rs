@@ -1,17 +1,17 @@
-//! Numbers of a patch that a document cannot hold.
+//! Finds numbers in a patch that a document cannot store exactly.
 //!
-//! Yjs has the numbers of JavaScript: whole ones are exact up to 2^53, beyond that only some are. Parsing JSON rounds the
-//! others without a word, so the text itself is searched.
+//! Yjs uses JavaScript numbers: all integers up to 2^53 are exact, but only some larger ones. The JSON parser rounds
+//! silently, so this module scans the raw text.
 
-/// A number that would change, and the operation that has it.
+/// A number that would be rounded, and the index of the operation that contains it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Inexact<'a> {
     pub operation: usize,
     pub number: &'a str,
 }
 
-/// The first whole number of a patch that floating point does not hold exactly, or number that is beyond its range.
-/// Fractions are rounded to the nearest, as everywhere.
+/// Returns the first integer in the patch that `f64` cannot represent exactly, or the first number outside its range.
+/// Fractions are accepted and rounded as usual.
 pub fn find_inexact(patch: &str) -> Option<Inexact<'_>> {
     let bytes = patch.as_bytes();
     let (mut at, mut depth, mut operation) = (0, 0_usize, 0);
@@ -36,7 +36,7 @@ pub fn find_inexact(patch: &str) -> Option<Inexact<'_>> {
     None
 }
 
-/// Where the quote is that ends a string.
+/// Returns the index of the string's closing quote.
 fn end_of_string(bytes: &[u8], mut at: usize) -> usize {
     while let Some(byte) = bytes.get(at).filter(|byte| **byte != b'"') {
         at += if *byte == b'\\' { 2 } else { 1 };
@@ -45,7 +45,7 @@ fn end_of_string(bytes: &[u8], mut at: usize) -> usize {
 }
 
 fn is_exact(number: &str) -> bool {
-    // What is no number is refused where the patch is parsed.
+    // The JSON parser rejects malformed numbers later.
     let Ok(float) = number.parse::<f64>() else { return true };
     let whole = match number.split_once('.') {
         Some((whole, fraction)) if fraction.bytes().all(|digit| digit == b'0') => whole,

@@ -1,4 +1,4 @@
-//! Where a path leads.
+//! Resolves a JSON Pointer to a location in the document.
 
 use conclave_types::limits::MAX_UPDATE_NESTING;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::emptied::maps;
 use crate::load::DocumentError;
 use crate::view;
 
-/// Where a path's last token counts.
+/// The location that a path refers to: a root type, a map entry or an array element.
 pub enum Place {
     Root(String),
     Entry(MapRef, String),
@@ -34,7 +34,7 @@ impl Doing<'_, '_> {
         found.ok_or_else(|| self.missing(field))
     }
 
-    /// Goes down to what holds the last token's place.
+    /// Resolves `path` to the container and the key or index that its last token refers to.
     pub fn place(&mut self, field: &str, path: &str) -> Done<Place> {
         let tokens = self.tokens(field, path)?;
         let Some((root, rest)) = tokens.split_first() else {
@@ -61,7 +61,8 @@ impl Doing<'_, '_> {
         }
     }
 
-    /// An empty root type is the empty value that it is tested for, unless the patch has used it as something else.
+    /// Lets an empty root type take the kind of the empty value it is tested against, unless the patch already gave it
+    /// a kind.
     pub fn expect_kind(&mut self, place: &Place, value: &Value) {
         match place {
             Place::Root(root) if emptied(value).as_ref() == Some(value) && self.is_empty(root) => {
@@ -75,7 +76,7 @@ impl Doing<'_, '_> {
         matches!(shape_of_root(self.txn, root), Shape::Nothing)
     }
 
-    /// A root type that a path leads into.
+    /// Returns the root type that a path descends into. `token` is the next path token.
     fn root(&mut self, root: &str, token: &str) -> Done<Shape> {
         let shape = shape_of_root(self.txn, root);
         let kind = match (&shape, self.kinds.get(root)) {
@@ -94,8 +95,8 @@ impl Doing<'_, '_> {
         Ok(shape)
     }
 
-    /// An empty root type is what it was before it was emptied. One that never held anything is an array if the next token
-    /// is the index of a first element.
+    /// Infers the kind of an empty root type. An emptied root type keeps its earlier kind. A never-used one is an array
+    /// if the next token is `0` or `-`.
     fn kind_of_empty(&self, root: &str, token: &str) -> Done<Value> {
         let is_array = match index(token) {
             None => false,
@@ -120,7 +121,7 @@ impl Doing<'_, '_> {
     }
 }
 
-/// An object, array or text without its content.
+/// Returns an empty object, array or string of the same kind as `value`.
 pub fn emptied(value: &Value) -> Option<Value> {
     match value {
         Value::Object(_) => Some(json!({})),
@@ -130,7 +131,8 @@ pub fn emptied(value: &Value) -> Option<Value> {
     }
 }
 
-/// An index without leading zeros; `Some(None)` for `-`, which is behind the last; none for anything else.
+/// Parses an array index without leading zeros. Returns `Some(None)` for `-` (the end of the array) and `None` if
+/// invalid.
 fn index(token: &str) -> Option<Option<u32>> {
     if token == "-" {
         return Some(None);
