@@ -1,4 +1,4 @@
-//! Who calls: the token is verified here, and hosts are given signed claims in its place.
+//! Authenticates callers. The gateway verifies the token and forwards signed claims to hosts instead.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use tower::Service;
 use crate::reply::Reply;
 use crate::wire::{self, Onward};
 
-/// How long a call waits for the keys when the gateway does not know any yet.
+/// Maximum time that a call waits for the gateway to receive its first token keys.
 const KEYS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Checks tokens against the keys of the cluster's table.
+/// Verifies tokens with the keys in the cluster table.
 pub struct Authority {
     table: TableWatch,
     clock: Arc<dyn Clock>,
@@ -40,7 +40,7 @@ pub struct Caller {
 #[derive(Clone)]
 pub struct Voucher {
     secret: [u8; 32],
-    /// Of the newest token.
+    /// The claims of the caller's newest token.
     claims: Arc<Mutex<Arc<Claims>>>,
     clock: Arc<dyn Clock>,
 }
@@ -50,13 +50,13 @@ impl Authority {
         Authority { table, clock, audience }
     }
 
-    /// Waits a little for a gateway that has just started to get the cluster's keys.
+    /// Waits up to `KEYS_WITHIN` for a newly started gateway to receive the cluster's keys.
     pub async fn keys_known(&self) {
         let mut table = self.table.clone();
         let _ = tokio::time::timeout(KEYS_WITHIN, table.wait_for(Option::is_some)).await;
     }
 
-    /// The feature level of the cluster whose keys these are.
+    /// Returns the feature level from the cluster table.
     pub fn feature_level(&self) -> FeatureLevel {
         self.table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level)
     }
@@ -89,8 +89,8 @@ impl Caller {
         &self.claims.project
     }
 
-    /// Returns when the token has ended, and those that [took its place](Self::prolong). Counted from now and not looked
-    /// up again: a step of the wall clock ends nothing that is open.
+    /// Waits until the caller's token and any [renewal](Self::prolong) have expired. Reads the wall clock only once, so
+    /// a later clock jump does not close open streams.
     pub async fn token_ended(&self) {
         let mut counted = self.voucher.clock.wall();
         loop {
@@ -103,8 +103,8 @@ impl Caller {
         }
     }
 
-    /// Lets a newer token take the place of the caller's, for everything that is open. Says whether it may: what somebody
-    /// else's token allows, or one that allows something else, is to be opened with that.
+    /// Renews the caller's token for all its open streams. Returns false, and changes nothing, if the new token's
+    /// claims differ in anything but the expiry time.
     pub fn prolong(&self, newer: &Caller) -> bool {
         let mut newest = self.voucher.claims.lock();
         let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(**newest).clone() };
@@ -114,14 +114,14 @@ impl Caller {
         is_the_same
     }
 
-    /// What this caller's requests carry to hosts.
+    /// Returns the headers and claims to forward to hosts for this caller.
     pub fn onward(&self, headers: &HeaderMap) -> Onward {
         Onward::new(headers, self.voucher.clone())
     }
 }
 
 impl Voucher {
-    /// The header for a request that goes out now. Hosts take it for a minute, so each attempt is signed anew.
+    /// Returns the signed claims header. Hosts accept a signature for one minute, so each attempt is signed again.
     pub fn header(&self) -> (HeaderName, HeaderValue) {
         let text = conclave_auth::claims_header_value(&self.secret, &self.claims.lock(), self.clock.wall());
         (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))
@@ -144,7 +144,7 @@ impl KeyLookup for Keys<'_> {
     }
 }
 
-/// The token; empty if there is none.
+/// Returns the bearer token, or an empty string if there is no `authorization` header.
 pub fn bearer(headers: &HeaderMap) -> Result<&str, ApiError> {
     let Some(value) = headers.get(AUTHORIZATION) else { return Ok("") };
     let text = value.to_str().map_err(|_| TokenError::Invalid)?;
@@ -154,7 +154,7 @@ pub fn bearer(headers: &HeaderMap) -> Result<&str, ApiError> {
     }
 }
 
-/// The layer that lets verified callers in, as the [`Caller`] in the request's extensions.
+/// Tower service that rejects unauthenticated requests and adds the [`Caller`] to the extensions of the others.
 #[derive(Clone)]
 pub struct Admit<S> {
     authority: Arc<Authority>,
@@ -185,7 +185,7 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let authority = self.authority.clone();
-        // The one that is ready; its copy is not yet.
+        // Use the service that was polled ready, and keep the clone for the next call.
         let copy = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, copy);
         Box::pin(async move {

@@ -1,4 +1,4 @@
-//! What all calls of one gateway share.
+//! Defines the state shared by all calls of one gateway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::pool::Pool;
 use crate::retained::RetainedBudget;
 use crate::routing::Router;
 
-/// Retries of the gateway as a whole: a floor for quiet times and a share of the traffic of the last seconds, so that
-/// retries never become the load that keeps a cluster down.
+/// The gateway-wide retry budget: a minimum rate plus a share of recent traffic, so that retries cannot keep an
+/// overloaded cluster down.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
 const RETRIES_PER_SECOND: u32 = 10;
 const RETRIED_SHARE: f32 = 0.2;
@@ -35,7 +35,7 @@ pub struct Core {
     pub retained: Arc<RetainedBudget>,
     pub instruments: Arc<GatewayInstruments>,
     pub jitter: Jitter,
-    /// Sessions and streams end when it is cancelled.
+    /// Cancelling this token ends all sessions and streams.
     pub closing: CancellationToken,
     /// Owns the task of each session.
     pub sessions: TaskTracker,
@@ -43,9 +43,9 @@ pub struct Core {
     pub streams: TaskTracker,
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
-    /// Sessions of documents whose editors have gone.
+    /// Owns the document sessions that are still closing after their editors disconnected.
     pub leaving: TaskTracker,
-    /// One message of an editor at a time that is too large for one push.
+    /// Allows only one editor message that is too large for a single push to be processed at a time.
     pub large_messages: Arc<Semaphore>,
 }
 

@@ -1,7 +1,7 @@
-//! The course of one call over the hosts of a shard: which to ask, how long to wait between, when to give up.
+//! Runs the retry loop of one call: picks a host of the shard, waits between attempts, and decides when to give up.
 //!
-//! Unary calls, session attachments and server streams share it. What to do after a failure is decided in [`crate::retry`]; here it is
-//! done.
+//! Unary calls, session attachments and server streams all use it. [`crate::retry`] chooses the action after a failure;
+//! this module performs it.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -15,27 +15,29 @@ use crate::core::Core;
 use crate::retry::{self, Failure, Next, Refusal, Repeat};
 use crate::routing::{LeaderHint, ShardHost};
 
-/// Leaders named by other hosts are followed at once this many times; then somebody is confused and we wait.
+/// Maximum number of leader redirects to follow without waiting. More redirects suggest stale information.
 const MAX_HOPS: u32 = 3;
-/// Between questions for a leader. A planned transfer takes milliseconds, an election a second or two. Whoever asks in the
-/// middle of a transfer waits this long too much: up to 100 ms made the longest pause of a drain 132 ms instead of 99.
+/// Delay between attempts to find a leader. A planned transfer takes milliseconds, an election a second or two. The
+/// delay adds to the latency of calls during a transfer: a maximum of 100 ms raised the longest pause of a drain from
+/// 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
-/// The same when the gateway as a whole has spent its retries.
+/// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
 const SPENT_WAIT_MS: std::ops::Range<u64> = 250..500;
-/// Most of what a host that goes away may ask us to wait before we ask for the next leader.
+/// Upper limit on the retry delay that a departing host can request.
 const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 
-/// How long a stream looks for a leader before its client is told; an election takes a second or two.
+/// Time that a stream searches for a leader before it reports an error to the client. An election takes a second or
+/// two.
 pub const STREAM_PATIENCE: Duration = Duration::from_secs(10);
-/// A host that does not take a stream in this time is passed over: a host that hangs must not use up the patience.
-/// Long, because an attachment that commits after it was given up supersedes the next attempt with the same token.
+/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_PATIENCE`. It is long because an
+/// abandoned attachment that commits late supersedes the next attempt with the same token.
 const STREAM_ATTEMPT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
 #[derive(Debug)]
 pub struct Failed {
     pub failure: Failure,
-    /// What the host said, when it said something.
+    /// The status that the host returned, if any.
     pub status: Option<Status>,
 }
 
@@ -44,7 +46,7 @@ impl Failed {
         Failure::Cut.into()
     }
 
-    /// A host's stream that ended: with this status, or cut by whatever carried it.
+    /// Creates the failure for a host stream that ended with `status`, or whose connection broke if `status` is `None`.
     pub fn ended(status: Option<Status>) -> Self {
         match status {
             Some(status) => Failed { failure: Failure::Refused(Refusal::from(&status)), status: Some(status) },
@@ -52,7 +54,7 @@ impl Failed {
         }
     }
 
-    /// What a host would say that does not lead any more, if it said anything.
+    /// Creates the not-leader failure that an unresponsive former leader would have returned.
     pub fn deposed(leader: &ShardHost, term: u64) -> Self {
         Failed::ended(Some(ApiError::not_leader(Some(&leader.address), term).into()))
     }
@@ -64,14 +66,14 @@ impl From<Failure> for Failed {
     }
 }
 
-/// Why a course ended without success.
+/// The reason why the retry loop gave up.
 #[derive(Debug)]
 pub enum Verdict {
-    /// The answer is the caller's.
+    /// The host's status is returned to the caller.
     Pass(Status),
-    /// The call may have had its effect.
+    /// The outcome is unknown: the call may have taken effect.
     Unknown,
-    /// Time or retries ran out before anybody could take the call.
+    /// The time or the retries ran out before any host accepted the call.
     NobodyAnswered,
 }
 
@@ -80,17 +82,17 @@ pub struct Course<'a> {
     shard: ShardId,
     asked: Option<ShardHost>,
     hops: u32,
-    /// On the monotonic clock.
+    /// Deadline for retries, on the monotonic clock.
     give_up_at: Duration,
 }
 
 impl<'a> Course<'a> {
-    /// `patience`: how long to go on after failures.
+    /// Starts a retry loop that keeps retrying for at most `patience`.
     pub fn new(core: &'a Core, shard: ShardId, patience: Duration) -> Self {
         Course { core, shard, asked: None, hops: 0, give_up_at: core.clock.monotonic() + patience }
     }
 
-    /// A course whose first attempt was made elsewhere, on this host.
+    /// Starts a retry loop whose first attempt was already made on the host `asked`.
     pub fn after(core: &'a Core, shard: ShardId, patience: Duration, asked: ShardHost) -> Self {
         Course { asked: Some(asked), ..Course::new(core, shard, patience) }
     }
@@ -99,7 +101,7 @@ impl<'a> Course<'a> {
         self.give_up_at.saturating_sub(self.core.clock.monotonic())
     }
 
-    /// The host to ask now.
+    /// Returns the host for the next attempt.
     pub fn target(&mut self) -> Result<ShardHost, Verdict> {
         if self.asked.is_none() {
             self.asked = self.core.router.first(self.shard);
@@ -107,15 +109,15 @@ impl<'a> Course<'a> {
         self.asked.clone().ok_or(Verdict::NobodyAnswered)
     }
 
-    /// The host asked last did its work as a leader.
+    /// Records that the host of the last attempt served the call as leader.
     pub fn succeeded(&self) {
         if let Some(host) = &self.asked {
             self.core.router.confirm(self.shard, host.node);
         }
     }
 
-    /// Opens a stream: asks one host after the other until one takes it. `failed`: how the stream before it ended, if
-    /// the course was used for one.
+    /// Opens a stream by trying one host after another until one accepts. When reopening, `failed` is the failure that
+    /// ended the previous stream.
     pub async fn open<T, F>(
         &mut self,
         mut failed: Option<Failed>,
@@ -136,7 +138,7 @@ impl<'a> Course<'a> {
                 tokio::select! {
                     biased;
                     opened = attempt(host) => opened,
-                    // A host that hangs must not hold the stream up once another leads.
+                    // Stop waiting for a hung host as soon as another host becomes leader.
                     (leader, term) = self.core.router.led_elsewhere(self.shard, node) => {
                         Err(Failed::deposed(&leader, term))
                     }
@@ -150,7 +152,7 @@ impl<'a> Course<'a> {
         }
     }
 
-    /// Prepares the next attempt, waiting as the failure demands; breaks when there must be none.
+    /// Chooses the next host and waits as the failure requires. Returns `Break` if the call must not be retried.
     pub async fn failed(&mut self, failed: Failed, repeat: Repeat) -> ControlFlow<Verdict> {
         self.core.instruments.attempts_failed.add(1);
         let next = retry::next(&failed.failure, repeat);
@@ -170,7 +172,7 @@ impl<'a> Course<'a> {
                 }
             }
             Next::WaitForLeader => {
-                // The host may just have started: others know better.
+                // This host may have just started and not know the leader, so try the leader that the router knows.
                 if let Some(leader) = self.serving_elsewhere() {
                     self.asked = Some(leader);
                     return self.on_time(last_word);
@@ -182,7 +184,7 @@ impl<'a> Course<'a> {
             Next::AwaitTable => {
                 let known = self.core.router.map().map(|map| map.revision);
                 let pause = self.leader_wait();
-                // A table that does not come in time is waited for again after the next refusal.
+                // On timeout, retry anyway. The next rejection waits for the new shard map again.
                 let _ = tokio::time::timeout(pause, self.core.router.newer_map(known)).await;
                 self.asked = None;
             }
@@ -211,8 +213,8 @@ impl<'a> Course<'a> {
         if self.remaining().is_zero() { ControlFlow::Break(last_word()) } else { ControlFlow::Continue(()) }
     }
 
-    /// The leader that serves as far as known, if it is another than was asked; a few times, since what is known may be
-    /// old.
+    /// Returns the router's serving leader if it is not the host just tried. Limited to `MAX_HOPS` times, because the
+    /// router may be stale.
     fn serving_elsewhere(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
@@ -220,8 +222,8 @@ impl<'a> Course<'a> {
         (self.hops <= MAX_HOPS).then_some(leader)
     }
 
-    /// The leader that a refusal names, noted for others; none if it does not hold the shard by the present map, or is
-    /// the host that was just asked or did not answer.
+    /// Returns the leader named in a rejection and records it in the router. Returns `None` if that host is not a
+    /// replica in the current shard map, was just tried, or is suspected to be down.
     fn named_leader(&self, failure: &Failure) -> Option<ShardHost> {
         let Failure::Refused(Refusal { leader: Some(named), .. }) = failure else { return None };
         let leader = self.core.router.host_named(self.shard, &named.name)?;
@@ -237,14 +239,14 @@ impl<'a> Course<'a> {
         };
     }
 
-    /// Waiting for a leader never fails for want of retries, it only becomes slower: failing would turn one election
-    /// into errors for everybody.
+    /// Returns the delay before the next attempt to find a leader. An exhausted retry budget only lengthens the delay,
+    /// because failing would turn one election into errors for all clients.
     fn leader_wait(&self) -> Duration {
         let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { SPENT_WAIT_MS };
         self.core.jitter.duration_ms(range)
     }
 
-    /// Waits, at most so long, for somebody to lead; then asks the new leader, or whoever is next.
+    /// Waits up to `most` for news of a leader. Then selects that leader, or the next replica on timeout.
     async fn wait_for_leader(&mut self, most: Duration) {
         if self.is_told_of_leader(most).await {
             self.asked = self.core.router.first(self.shard);
@@ -265,7 +267,7 @@ impl<'a> Course<'a> {
     }
 }
 
-/// What a stream's client is told when nobody takes the stream.
+/// Returns the status for the client when no host accepts its stream.
 fn given_up(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Pass(status) if status.code() != Code::Ok => status,
@@ -322,7 +324,7 @@ mod tests {
     async fn who_was_named_a_leader_too_early_is_told_when_it_serves() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
-        // No retry is left, so a wait would be long.
+        // Exhaust the retry budget, so that any wait would be long.
         while core.retries.withdraw() {}
         let mut course = Course::after(&core, SHARD, STREAM_PATIENCE, host(1));
         assert!(course.failed(refused(Some(&host(3))), Repeat::Recognised).await.is_continue());

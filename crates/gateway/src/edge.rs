@@ -1,4 +1,4 @@
-//! The edge: what every call passes on its way in, and the fork between the kinds of calls.
+//! The gateway's entry point: applies load shedding and authentication, and dispatches each request by kind.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -37,22 +37,24 @@ use crate::{websocket, wire};
 type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
-/// How content types of gRPC-Web begin.
+/// Prefix of the gRPC-Web content types.
 const GRPC_WEB: &[u8] = b"application/grpc-web";
-/// How long a browser remembers that it may call.
+/// Time for which a browser may cache a CORS preflight response.
 const PREFLIGHT_HOLDS_FOR: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long a refused caller is asked to stay away.
+/// Retry delay suggested to a caller that was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
-/// Serves `conclave.v1` through the guards, in gRPC and in gRPC-Web; editors on WebSockets, whose sessions have bounds of
-/// their own; the page; and everything else (health, reflection) beside them, so that a loaded gateway still says that it
-/// is alive.
+/// The gateway's HTTP service. It serves:
+/// - `conclave.v1` over gRPC and gRPC-Web, with load shedding and authentication;
+/// - editors over WebSockets, which have their own limits;
+/// - the web page;
+/// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
 #[derive(Clone)]
 pub struct Edge {
     core: Arc<Core>,
     authority: Arc<Authority>,
     guarded: Calls,
-    /// The same for browsers.
+    /// The `guarded` service, wrapped for gRPC-Web.
     web: Calls,
     beside: Routes,
 }
@@ -66,13 +68,13 @@ impl Edge {
             async move { Ok::<_, Infallible>(handle(core, request).await) }
         });
         let guarded = ServiceBuilder::new()
-            // Outermost, because a refusal must cost next to nothing: what finds no place below is turned away at once
-            // instead of queueing until its caller has given up.
+            // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
+            // instead of queueing until its caller times out.
             .load_shed()
-            // Next, so that the bound covers the checking of tokens as well. A session or a server stream holds its
-            // place only until its own task has it; each kind has a bound of its own.
+            // The concurrency limit also covers token verification. A session or server stream holds its permit only
+            // until its own task starts; each kind has a separate limit.
             .concurrency_limit(max_calls)
-            // Last before the work, so that nothing behind it ever sees an unverified caller.
+            // Authentication comes directly before the handler, which therefore never sees an unverified caller.
             .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
             .service(calls);
         let guarded = Calls::new(service_fn(move |request: Request<Body>| {
@@ -95,7 +97,7 @@ impl Service<Request<Body>> for Edge {
     type Future = Handled;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // The guards answer for themselves: with a status rather than by not being ready.
+        // Always ready: overload is reported as a gRPC status instead of backpressure.
         Poll::Ready(Ok(()))
     }
 
@@ -165,34 +167,35 @@ async fn answer(call: &Call<'_>, method: &Method, body: Body) -> Result<Response
     }
 }
 
-/// Whether a call is gRPC as it is, which only HTTP/2 carries.
+/// True if the request is native gRPC over HTTP/2, and not gRPC-Web.
 fn is_native(request: &Request<Body>) -> bool {
     let kind = request.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
     request.version() == Version::HTTP_2 && request.method() == http::Method::POST && !kind.starts_with(GRPC_WEB)
 }
 
-/// gRPC-Web, from any origin: who calls says so by a token that the page holds, never by a cookie that a browser adds.
+/// Wraps the service for gRPC-Web. Any origin is allowed, because callers authenticate with a token and never with a
+/// cookie.
 fn for_browsers(
     calls: Calls,
 ) -> impl Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send> + Clone + Send + Sync {
     let cors = CorsLayer::new()
         .allow_origin(Any)
         .allow_methods([http::Method::POST])
-        // A star would not stand for `authorization`.
+        // The CORS wildcard `*` does not cover the `authorization` header.
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
         .max_age(PREFLIGHT_HOLDS_FOR);
-    // Its trailers become part of the body there: a length that was known before is not any more.
+    // gRPC-Web appends the trailers to the body, so the body's original length no longer applies.
     let of_unknown_length =
         |response: Response<Body>| response.map(|body| Body::new(StreamBody::new(BodyStream::new(body))));
     ServiceBuilder::new().layer(cors).layer(GrpcWebLayer::new()).map_response(of_unknown_length).service(calls)
 }
 
-/// The guards' own refusals.
+/// Converts an error from the middleware, such as load shedding, into a gRPC response.
 fn turned_away(error: tower::BoxError) -> Response<Body> {
     if error.is::<tower::load_shed::error::Overloaded>() {
         return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into());
     }
-    tracing::error!(%error, "the edge failed");
+    tracing::error!(%error, "gateway middleware failed");
     wire::refused(&ApiError::internal("edge").into())
 }

@@ -1,8 +1,8 @@
-//! gRPC message framing over raw bytes.
+//! Splits raw gRPC bodies into messages.
 //!
-//! A gRPC body is a row of messages, each behind five bytes: a compression flag and a length. The gateway never opens
-//! messages, so it keeps them as they came, prefix and all: what arrives in one piece leaves in one piece, without a
-//! copy and without work for each message beyond finding its end. Only a message that came in pieces is put together.
+//! A gRPC body is a sequence of messages, each with a five-byte prefix: a compression flag and a length. The gateway
+//! forwards messages undecoded and with their prefixes. A message within one chunk is not copied; only a message that
+//! spans chunks is reassembled.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 /// Bytes before each message: compression flag, big-endian length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// Why bytes are not the messages they should be.
+/// The reason why a body could not be split into gRPC messages.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     #[error("message of {actual} bytes is over the limit of {limit} bytes")]
@@ -22,21 +22,21 @@ pub enum FrameError {
     Truncated,
 }
 
-/// Cuts chunks of a body, which end anywhere, into runs of whole messages.
+/// Turns the arbitrarily split chunks of a body into runs of complete messages.
 #[derive(Debug)]
 pub struct Deframer {
-    /// The beginning of a message whose end has not come.
+    /// The buffered start of an incomplete message.
     carry: BytesMut,
     limit: usize,
 }
 
 impl Deframer {
-    /// `limit`: most bytes of one message, without its prefix.
+    /// Creates a deframer. `limit` is the maximum message size in bytes, excluding the prefix.
     pub fn new(limit: usize) -> Self {
         Deframer { carry: BytesMut::new(), limit }
     }
 
-    /// Takes the next chunk and returns the messages that are whole now; the rest waits for the next chunk.
+    /// Consumes a chunk and returns the completed messages. Buffers the remainder until the next chunk.
     pub fn push(&mut self, mut chunk: Bytes) -> Result<Run, FrameError> {
         if self.carry.is_empty() {
             let whole = whole_bytes(&chunk, self.limit)?;
@@ -49,8 +49,9 @@ impl Deframer {
         Ok(Run(self.carry.split_to(whole).freeze()))
     }
 
-    /// As [`push`](Self::push), without copying what came whole: first the message that earlier chunks began, then the
-    /// others. For bodies whose chunks are full and nearly always end inside a message. Either may be empty.
+    /// Like [`push`](Self::push), but avoids copying the messages that are entirely in this chunk. Returns two possibly
+    /// empty runs: the message started by earlier chunks, then the others. Use it for bodies whose chunks usually end
+    /// inside a message.
     pub fn push_apart(&mut self, mut chunk: Bytes) -> Result<[Run; 2], FrameError> {
         let mut begun = Run::default();
         if !self.carry.is_empty() {
@@ -67,13 +68,13 @@ impl Deframer {
         Ok([begun, self.push(chunk)?])
     }
 
-    /// Moves bytes from the chunk until so many are carried, or none are left.
+    /// Moves bytes from the chunk to the buffer until the buffer has `until` bytes or the chunk is empty.
     fn carry_on(&mut self, until: usize, chunk: &mut Bytes) {
         let missing = until.saturating_sub(self.carry.len()).min(chunk.len());
         self.carry.put_slice(&chunk.split_to(missing));
     }
 
-    /// The body has ended: nothing may be left over.
+    /// Checks that the body did not end inside a message.
     pub fn finish(&self) -> Result<(), FrameError> {
         if self.carry.is_empty() { Ok(()) } else { Err(FrameError::Truncated) }
     }
@@ -92,12 +93,13 @@ impl Run {
         self.0
     }
 
-    /// Where each message lies, prefix included.
+    /// Iterates over the byte range of each message, including its prefix.
     pub fn messages(&self) -> Messages<'_> {
         Messages { bytes: &self.0, at: 0 }
     }
 
-    /// One message with its prefix. Copied when small, because a slice keeps the whole buffer it was received in.
+    /// Returns one message with its prefix. A small message is copied, because a slice would keep the whole receive
+    /// buffer alive.
     pub fn retain(&self, message: Range<usize>) -> Bytes {
         const COPY_UP_TO_BYTES: usize = 4 << 10;
         if message.len() <= COPY_UP_TO_BYTES { Bytes::copy_from_slice(&self.0[message]) } else { self.0.slice(message) }
@@ -112,35 +114,35 @@ impl Run {
         Run(kept.into_iter().map(|message| &self.0[message]).collect::<Vec<_>>().concat().into())
     }
 
-    /// The first message as a run of its own, and the others.
+    /// Splits the run into its first message and the remaining messages.
     pub fn split_first(mut self) -> (Run, Run) {
         let end = self.messages().next().map_or(0, |message| message.end);
         let first = self.0.split_to(end);
         (Run(first), self)
     }
 
-    /// What stands in the only message; empty if there is none.
+    /// Returns the payload of the run's only message, or an empty slice if the run is empty.
     pub fn single(&self) -> &[u8] {
         self.messages().next().map(|message| self.payload(message)).unwrap_or_default()
     }
 
-    /// The bytes in a buffer of their own.
+    /// Copies the run into a new buffer.
     pub fn copied(&self) -> Bytes {
         Bytes::copy_from_slice(&self.0)
     }
 
-    /// What stands in one message, as a slice of the buffer it came in.
+    /// Returns the payload of one message as a shared slice of the receive buffer.
     pub fn payload_bytes(&self, message: Range<usize>) -> Bytes {
         self.0.slice(message.start + PREFIX_BYTES..message.end)
     }
 
-    /// What stands in one message.
+    /// Returns the payload of one message.
     pub fn payload(&self, message: Range<usize>) -> &[u8] {
         &self.0[message.start + PREFIX_BYTES..message.end]
     }
 }
 
-/// Walks a run. The deframer has checked every length in it.
+/// Iterator over the messages of a run. The deframer has already validated their lengths.
 #[derive(Debug)]
 pub struct Messages<'a> {
     bytes: &'a [u8],
@@ -158,7 +160,7 @@ impl Iterator for Messages<'_> {
     }
 }
 
-/// Encoded bytes as one message with its prefix.
+/// Adds the gRPC prefix to an encoded message.
 pub fn prefixed(message: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + message.len());
     bytes.put_u8(0);
@@ -167,7 +169,7 @@ pub fn prefixed(message: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// One message with its prefix.
+/// Encodes a protobuf message with its gRPC prefix.
 pub fn framed(message: &impl prost::Message) -> Bytes {
     let length = message.encoded_len();
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + length);
@@ -181,7 +183,7 @@ fn message_length(prefixed: &[u8]) -> usize {
     u32::from_be_bytes([prefixed[1], prefixed[2], prefixed[3], prefixed[4]]) as usize
 }
 
-/// Bytes at the front that are whole messages.
+/// Returns the total length of the complete messages at the start of `bytes`.
 fn whole_bytes(bytes: &[u8], limit: usize) -> Result<usize, FrameError> {
     let mut at = 0;
     while bytes.len() - at >= PREFIX_BYTES {

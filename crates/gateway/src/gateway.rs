@@ -1,4 +1,4 @@
-//! A gateway: built from the cluster's table, served on a listener.
+//! Builds a gateway from the cluster table and serves it on a listener.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,14 +21,15 @@ use crate::edge::Edge;
 use crate::routing::{LeaderHint, ShardMap};
 use crate::server;
 
-/// How long a stopping gateway waits for calls in work after it has sent sessions and streams away.
+/// Time that a stopping gateway waits for in-flight calls after it has closed its sessions and streams.
 const CLOSING_PATIENCE: Duration = Duration::from_secs(5);
-/// In the health check, the gateway as a whole: it serves once a host has told where rooms are.
+/// Health check service name for readiness. Reports serving once the gateway has a shard map.
 const READY: &str = "";
-/// In the health check, the process: it serves whether there are hosts or not, so that nobody restarts it for their sake.
+/// Health check service name for liveness. Always reports serving, so that a host outage does not get gateways
+/// restarted.
 const LIVE: &str = "live";
 
-/// A stateless edge of a cluster.
+/// A stateless node that accepts client connections and forwards their calls to hosts.
 pub struct Gateway {
     core: Arc<Core>,
     authority: Arc<Authority>,
@@ -37,7 +38,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// `table` and `leaders` are followed for as long as the gateway serves.
+    /// Creates a gateway that watches `table` and `leaders` for as long as it serves.
     pub fn new(
         options: GatewayOptions,
         table: TableWatch,
@@ -48,12 +49,12 @@ impl Gateway {
         Gateway { core: Core::new(options, clock), authority, table, leaders }
     }
 
-    /// What the gateway counts.
+    /// Returns the source of the gateway's metrics.
     pub fn figures(&self) -> Arc<dyn Source> {
         self.core.clone()
     }
 
-    /// Serves until `cancel`, then sends sessions and streams away and lets calls in work finish for a while.
+    /// Serves until `cancel` fires, then closes sessions and streams and gives in-flight calls a grace period.
     pub async fn serve(self, incoming: impl Into<Incoming>, cancel: CancellationToken) {
         let Gateway { core, authority, table, leaders } = self;
         let (health, beside) = beside(&core.options).await;
@@ -65,7 +66,7 @@ impl Gateway {
         };
         let server = async {
             server::serve(edge, incoming.into(), max_age, cancel.clone()).await;
-            // They have left their connections behind.
+            // Upgraded WebSockets outlive their HTTP connections, so wait for them separately.
             core.sockets.wait().await;
             core.leaving.close();
             core.leaving.wait().await;
@@ -86,7 +87,7 @@ impl Gateway {
     }
 }
 
-/// Health always, with what changes it; reflection where wanted.
+/// Builds the health service, and the reflection service if enabled. Also returns the health reporter.
 async fn beside(options: &GatewayOptions) -> (HealthReporter, Routes) {
     let (reporter, health) = tonic_health::server::health_reporter();
     reporter.set_service_status(READY, ServingStatus::NotServing).await;
@@ -106,14 +107,14 @@ async fn beside(options: &GatewayOptions) -> (HealthReporter, Routes) {
     (reporter, routes.add_service(current).add_service(alpha))
 }
 
-/// Asks for clients once their calls can be sent on.
+/// Reports the gateway as ready once it has a shard map.
 async fn become_ready(core: &Core, health: &HealthReporter) {
     core.router.newer_map(None).await;
     health.set_service_status(READY, ServingStatus::Serving).await;
 }
 
-/// Keeps the shard map as new as the table and the hints as new as the hosts' own words. The gateway goes on with what
-/// it knows when nobody tells more.
+/// Updates the router whenever the cluster table or the leader hints change. If the updates stop, the gateway keeps
+/// serving with its last known state.
 async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver<Arc<LeaderHints>>) {
     loop {
         let hints = leaders.borrow_and_update().clone();
@@ -121,7 +122,7 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
             core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
-        // All hints again, since a new map may have made a host known that was hinted at before.
+        // Reapply all hints, because the new map may include a host that an earlier hint named.
         for hint in hints.iter() {
             if let Some(host) = core.router.host_named(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });
@@ -132,7 +133,7 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
             news = leaders.changed() => news,
         };
         if news.is_err() {
-            // Whoever told us has stopped, as it does when the process ends.
+            // The sender was dropped, which happens when the process shuts down.
             return std::future::pending().await;
         }
     }

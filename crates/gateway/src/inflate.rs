@@ -52,9 +52,9 @@ struct InflatedBody {
 }
 
 impl InflatedBody {
-    /// Returns true if received messages may be inflated now.
+    /// Returns true if the received messages may be decompressed now.
     fn is_due(&self) -> bool {
-        // The reader refuses what is longer than one message may be.
+        // Do not buffer more than one message's limit. Pass the data on, so that the deframer rejects it.
         let is_too_long = self.received.len() > PREFIX_BYTES + MAX_UNARY_BYTES;
         self.messages == Messages::Many || self.body.is_end_stream() || is_too_long
     }
@@ -83,7 +83,7 @@ impl http_body::Body for InflatedBody {
     }
 }
 
-/// Stands for a message whose end is missing; the reader reports it as truncated.
+/// Placeholder for an incomplete message, which the deframer reports as truncated.
 const INCOMPLETE: [u8; 1] = [0];
 
 /// Takes the next message of a body that has ended.
@@ -94,10 +94,10 @@ fn last_message(received: &mut BytesMut) -> Bytes {
     })
 }
 
-/// Takes the next message if it was received as a whole.
+/// Takes and decompresses the next message, if it has been received completely.
 ///
-/// The reader refuses what cannot be decompressed: of a message that is too large it gets the length alone, and one that is
-/// not gzip stays marked as compressed.
+/// The deframer reports the errors: for an oversized message it gets only the prefix, and a message that is not valid
+/// gzip keeps its compression flag.
 fn next_message(received: &mut BytesMut) -> Option<Bytes> {
     let length = u32::from_be_bytes(received.get(1..PREFIX_BYTES)?.try_into().ok()?);
     if length as usize > MAX_UNARY_BYTES {

@@ -1,11 +1,10 @@
-//! Randomness for waits, so that many callers that fail together do not come back together, and for names of streams.
-//! Not for secrets.
+//! Generates random numbers for retry jitter and stream ids. Not cryptographically secure.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// A splitmix64 sequence; the seed decides it, so a simulation can repeat a run.
+/// A splitmix64 generator. It is deterministic for a given seed, so a simulation can repeat a run.
 #[derive(Debug)]
 pub struct Jitter(AtomicU64);
 
@@ -14,13 +13,13 @@ impl Jitter {
         Jitter(AtomicU64::new(seed))
     }
 
-    /// A duration of this many milliseconds, evenly distributed.
+    /// Returns a uniformly distributed duration from a range of milliseconds.
     pub fn duration_ms(&self, range: Range<u64>) -> Duration {
         let width = range.end.saturating_sub(range.start).max(1);
         Duration::from_millis(range.start + self.number() % width)
     }
 
-    /// One that comes again only after all others.
+    /// Returns the next number. A number repeats only after all 2^64 values.
     pub fn number(&self) -> u64 {
         const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut mixed = self.0.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);

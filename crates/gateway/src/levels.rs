@@ -9,7 +9,7 @@ use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
 use parking_lot::RwLock;
 
-/// The cluster's level and its hosts, while that level is below the latest.
+/// The feature levels of the cluster and its hosts. Set only while the cluster is below the latest level.
 #[derive(Debug, Default)]
 pub struct Levels(RwLock<Option<Upgrading>>);
 

@@ -1,13 +1,13 @@
-//! The stateless edge: verifies tokens, finds the leader of a room's shard, forwards bytes, hides the loss of a host.
+//! The stateless gateway: verifies tokens, finds the leader of a room's shard, forwards bytes and hides host failures.
 //!
-//! It knows the shard map and who leads, both soft, the frames that sessions are owed, and how far subscriptions came.
-//! It must not know what a request does: of requests it reads the resource, of frames the envelope, and everything else
-//! passes as it came (decoding and encoding again would drop what a newer client sent). It stores nothing and decides
-//! nothing about rooms.
+//! Its only state is a cached shard map, leader hints, the unanswered frames of sessions and the progress of
+//! subscriptions. It must not depend on what a request does. It reads only a request's resource name and a frame's
+//! envelope, and forwards everything else unchanged, because re-encoding would drop the fields of newer clients. It
+//! persists nothing and makes no decisions about rooms.
 //!
-//! Three ways through: [`unary`] for calls with one answer, [`stream`] for server streams and [`session`] for sessions,
-//! which both outlive their host. All ask [`course`] which host to try, which does what the table in [`retry`] says.
-//! Start with [`edge`], where calls come in.
+//! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
+//! sessions. Streams and sessions survive a host failure. All three use [`course`] to pick a host, following the table
+//! in [`retry`]. Start with [`edge`], where calls come in.
 
 mod auth;
 mod core;

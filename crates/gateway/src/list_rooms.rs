@@ -1,8 +1,8 @@
-//! ListRooms: the one call that asks every shard.
+//! Implements ListRooms, the only call that queries every shard.
 //!
-//! Shards are walked in their order. The page token names a shard and a position in it; leaders and gateways read the
-//! same form, and a leader that has no more names the next shard. So the gateway only asks on until the page is full:
-//! of rooms, or of the bytes that clients take in one message.
+//! Shards are queried in order. The page token holds a shard and a position in it, in a format that leaders and
+//! gateways share. A leader with no more rooms returns a token for the next shard. The gateway follows the tokens until
+//! the page reaches its room count or the message size limit.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;
@@ -14,11 +14,11 @@ use tonic::Status;
 use crate::frames::{Run, framed};
 use crate::unary::{Call, malformed};
 
-/// Shards asked for one page. A cluster of nearly empty shards would otherwise make one call ask them all; the caller
-/// gets a short page and goes on.
+/// Maximum number of shards queried for one page. Otherwise one call could query every shard of a nearly empty cluster.
+/// At the limit, the caller gets a short page and a next page token.
 const SHARDS_PER_PAGE: usize = 128;
 
-/// Answers one page.
+/// Returns one page of rooms.
 pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsResponse, Status> {
     let request = ListRoomsRequest::decode(request.single()).map_err(|_| malformed("not a ListRoomsRequest"))?;
     if !request.parent.is_empty() {
@@ -43,7 +43,7 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         let answer = call.to_shard(shard, framed(&part)).await?;
         bytes += answer.message().len();
         if bytes > MAX_PAGE_BYTES && !page.rooms.is_empty() {
-            // This part begins the next page.
+            // This shard's response does not fit, so the next page starts with it.
             break;
         }
         let part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;

@@ -1,4 +1,4 @@
-//! What an operator may set.
+//! Defines the gateway's configuration options.
 
 use std::time::Duration;
 
@@ -9,42 +9,44 @@ const RETAINED_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
-    /// Unary calls in work at once; more are refused with OVERLOADED. Default 4,096.
+    /// Maximum number of concurrent unary calls. Further calls fail with OVERLOADED. Default 4,096.
     pub max_calls: usize,
-    /// Sessions at once; more are refused with OVERLOADED. Default 50,000.
+    /// Maximum number of concurrent sessions. Further sessions fail with OVERLOADED. Default 50,000.
     pub max_sessions: usize,
-    /// Server streams open at once; more are refused with OVERLOADED. Default 50,000.
+    /// Maximum number of open server streams. Further streams fail with OVERLOADED. Default 50,000.
     pub max_streams: usize,
-    /// Age at which a connection gets GOAWAY, up to a tenth earlier; open calls and streams go on. A Service of Kubernetes
-    /// balances connections, so without it a new gateway gets the calls of new clients only. Applies to clients that use a
-    /// library of the gRPC project; others would report an error. Default 10 min.
+    /// Age at which a connection gets GOAWAY, minus up to 10% jitter. Open calls and streams continue. A Kubernetes
+    /// Service balances only connections, so without this limit a new gateway would get only new clients. Applies only
+    /// to clients that use an official gRPC library; others would report an error. Default 10 min.
     pub max_connection_age: Duration,
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes, AWS's
     /// load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
     pub max_stream_idle: Duration,
-    /// Bytes of client frames that all sessions together keep for resending. Past it, a session that keeps unanswered
-    /// frames is not read. Half of it at most is for what stays: subscriptions, participants, requests of server
-    /// streams. A subscription that finds no place there ends, with a word to its client, when its host is lost; a
-    /// server stream is refused with OVERLOADED. Default 64 MiB.
+    /// Total bytes of client frames that all sessions may retain for resending. Above the limit, the gateway stops
+    /// reading from sessions that have unanswered frames.
+    ///
+    /// At most half is available for long-lived requests: subscriptions, participants and server streams. A
+    /// subscription that does not fit ends with an error when its host fails. A server stream that does not fit fails
+    /// with OVERLOADED. Default 64 MiB.
     pub retained_bytes: usize,
-    /// How long a WebSocket may be open without a token that is good. A page may open it long before a document, and its
-    /// `token` function may ask another server. Default 60 s, as the server of Hocuspocus.
+    /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before a
+    /// document, and its `token` function may call another server. Default 60 s, as in the Hocuspocus server.
     pub first_token_within: Duration,
-    /// Minimum age of a WebSocket that this side closes, unless the gateway ends. Many editors reconnect at once, so this
-    /// limits how often a refused one does. Default 5 s.
+    /// Minimum age of a WebSocket before the gateway closes it, except on shutdown. Many editors reconnect immediately,
+    /// so this limits the reconnect rate of a rejected editor. Default 5 s.
     pub min_socket_age: Duration,
     /// Name of this cluster in the `aud` of participants' tokens. A token that names only other audiences is refused; one
     /// without `aud` is accepted. Default none: `aud` is not read.
     pub token_audience: Option<String>,
-    /// Whether the reflection service answers. Default false.
+    /// Enables the gRPC reflection service. Default false.
     pub reflection: bool,
-    /// Whether browsers find the page at `/`. Default false.
+    /// Serves the web page at `/`. Default false.
     pub page: bool,
-    /// Whether Prometheus finds `/metrics`, which clients then find too. Default false.
+    /// Serves Prometheus metrics at `/metrics`, where clients can read them too. Default false.
     pub metrics: bool,
-    /// Seed of the jitter in waits. Gateways should differ; a simulation fixes it. Default 0.
+    /// Seed for the retry jitter. Each gateway should have a different seed; a simulation uses a fixed one. Default 0.
     pub seed: u64,
-    /// What hosts are dialled with. Default the system's.
+    /// The network used to connect to hosts. Default is the operating system's network.
     pub network: Network,
 }
 
@@ -75,7 +77,7 @@ mod tests {
 
     #[test]
     fn idle_streams_get_empty_batches_before_usual_proxies_close_them() {
-        // Default of AWS's Application Load Balancer, and the time that an element may take.
+        // The default idle timeout of AWS's Application Load Balancer, and an allowance for transit time.
         const CLOSED_AFTER: Duration = Duration::from_secs(60);
         const ON_ITS_WAY: Duration = Duration::from_secs(10);
         assert!(GatewayOptions::default().max_stream_idle + ON_ITS_WAY < CLOSED_AFTER);

@@ -1,8 +1,8 @@
-//! Connections to hosts.
+//! Pools the gateway's HTTP/2 connections to hosts.
 //!
-//! Four HTTP/2 connections a host: one connection is one lock and one core in h2. A call takes the one with the fewest
-//! streams. Connections are made on first use and again after a loss; pings run while a connection is idle, because a
-//! vanished peer otherwise swallows calls without a word.
+//! Each host gets four connections, because h2 limits a connection to one lock and one core. A call uses the connection
+//! with the fewest streams. Connections are opened lazily and reopened after a failure. Idle connections are pinged,
+//! because calls to a vanished peer would otherwise hang.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use tower::ServiceExt;
 use crate::retry::Failure;
 
 const CONNECTIONS_PER_HOST: usize = 4;
-/// Bounds what one stalled client can pin at the host's side of a stream.
+/// HTTP/2 stream window. Limits the data that a stalled client can keep buffered on its stream to the host.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
-/// Hosts come and go with restarts; past this many known addresses the ones without streams are dropped.
+/// Number of host addresses above which hosts without open streams are evicted. Addresses accumulate as hosts restart.
 const MAX_HOSTS: usize = 1_024;
 
 /// Connections to every host that was called.
@@ -45,7 +45,7 @@ struct Connection {
     streams: Arc<AtomicUsize>,
 }
 
-/// One stream's place in a connection's count.
+/// Counts one open stream on a connection until it is dropped.
 #[derive(Debug)]
 pub struct StreamGuard(Arc<AtomicUsize>);
 
@@ -55,7 +55,7 @@ impl Drop for StreamGuard {
     }
 }
 
-/// The head of a response and the guard to hold while its body is read.
+/// A response whose headers have arrived, and the guard to hold while its body is read.
 pub type Opened = (http::Response<Body>, StreamGuard);
 
 impl Pool {
@@ -63,10 +63,10 @@ impl Pool {
         Pool { network, hosts: Mutex::default() }
     }
 
-    /// Sends one request to a host (`host:port`) and waits for the head of the response.
+    /// Sends one request to a host (`host:port`) and waits for the response headers.
     pub async fn call(&self, address: &Arc<str>, request: http::Request<Body>) -> Result<Opened, Failure> {
         let Some(host) = self.host(address) else {
-            tracing::warn!(address = %address, "host address cannot be called");
+            tracing::warn!(address = %address, "host address is not a valid URI");
             return Err(Failure::NotSent);
         };
         let (channel, guard) = host.least_loaded();
@@ -120,11 +120,11 @@ impl HostConnections {
     }
 }
 
-/// Whether a failed call can have reached the host.
+/// Classifies a transport error by whether the request may have reached the host.
 fn failure(error: &(dyn std::error::Error + 'static)) -> Failure {
     let mut next = Some(error);
     while let Some(error) = next {
-        // hyper says canceled only of a request that it gave back unsent.
+        // hyper reports "canceled" only for a request that it never sent.
         let unsent = error.is::<tonic::ConnectError>()
             || error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
         if unsent {
@@ -135,7 +135,7 @@ fn failure(error: &(dyn std::error::Error + 'static)) -> Failure {
     Failure::Cut
 }
 
-/// An error with what caused it, on one line.
+/// Displays an error and its chain of sources on one line.
 struct DisplayChain<'a>(&'a (dyn std::error::Error + 'static));
 
 impl std::fmt::Display for DisplayChain<'_> {
@@ -174,7 +174,7 @@ mod tests {
             let (mut stream, _) = listener.accept().await.unwrap();
             let empty_settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
             tokio::io::AsyncWriteExt::write_all(&mut stream, &empty_settings).await.unwrap();
-            // Reads until the call has come, then closes.
+            // Read until the request headers have arrived, then close the connection.
             let mut seen = Vec::new();
             while !holds_headers(&seen) {
                 let mut part = [0; 1_024];
@@ -188,7 +188,8 @@ mod tests {
         host.await.unwrap();
     }
 
-    /// Walks HTTP/2 frames behind the preface: length (24 bits), type, flags, stream.
+    /// True if the bytes after the HTTP/2 preface contain a HEADERS frame. A frame starts with length (24 bits), type,
+    /// flags and stream id.
     fn holds_headers(bytes: &[u8]) -> bool {
         const PREFACE_BYTES: usize = 24;
         const HEADERS: u8 = 1;

@@ -1,4 +1,4 @@
-//! The answer to a call as it leaves the bound on concurrent calls.
+//! Defines the result that a call returns when it releases its concurrency permit.
 
 use http::Response;
 use tokio::sync::oneshot;
@@ -18,7 +18,7 @@ pub enum Reply {
 /// A gRPC client retries a call by itself only as long as it has received no headers. So a stream that fails at once is
 /// refused without any.
 pub struct PendingStream {
-    /// Yields the refusal. Closed without one when a host accepts the stream.
+    /// Receives the error status if the stream is rejected. Closed without a value when a host accepts the stream.
     pub refused: oneshot::Receiver<Status>,
     pub body: Body,
 }

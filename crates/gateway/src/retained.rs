@@ -1,17 +1,17 @@
-//! Bytes of clients that a gateway keeps to send them again, and their bound.
+//! Limits the memory that a gateway uses to retain client requests for resending.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What stays for as long as its stream may take this part of the budget, so that there is always room for the frames
-/// that come and go.
+/// Long-lived requests may use only the budget divided by this number, so that there is always room for short-lived
+/// frames.
 const STANDING_PART: usize = 2;
 
-/// Shared by sessions and server streams. Whoever takes gives back.
+/// A byte budget shared by sessions and server streams. Each user must release the bytes that it reserved.
 #[derive(Debug)]
 pub struct RetainedBudget {
     used: AtomicUsize,
-    /// Of them: what stays for as long as its stream.
+    /// The part of `used` that is held for the lifetime of a stream.
     standing: AtomicUsize,
     limit: usize,
 }
@@ -25,7 +25,7 @@ impl RetainedBudget {
         self.used_bytes() < self.limit
     }
 
-    /// Takes bytes for what comes and goes: never refused, since whoever has no room is not read.
+    /// Reserves bytes for a short-lived frame. Never fails: a session stops reading when the budget is exhausted.
     pub fn take(&self, bytes: usize) {
         self.used.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -34,7 +34,7 @@ impl RetainedBudget {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Takes bytes for the life of a stream, if there is room for them.
+    /// Reserves bytes for the lifetime of a stream. Returns false if they do not fit.
     #[must_use]
     pub fn take_standing(&self, bytes: usize) -> bool {
         let before = self.standing.fetch_add(bytes, Ordering::Relaxed);
@@ -52,7 +52,7 @@ impl RetainedBudget {
         self.give_back(bytes);
     }
 
-    /// Bytes kept at the moment.
+    /// Returns the number of bytes currently reserved.
     pub fn used_bytes(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }

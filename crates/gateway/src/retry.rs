@@ -1,6 +1,6 @@
-//! What to do after an attempt on a host: the retry table of the gateway, as one pure function.
+//! The gateway's retry table: a pure function from a failed attempt to the next action.
 //!
-//! Invariant: a call that may have had an effect is sent again only if the cluster recognises the repetition.
+//! Invariant: a call that may have taken effect is resent only if the cluster can deduplicate it.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use conclave_proto::status::{metadata_of, reason_of, retry_after_of};
 use conclave_proto::v1::ErrorReason;
 use tonic::{Code, Status};
 
-/// How one attempt ended, other than by success.
+/// The way in which an attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// No byte of the call reached the host.
@@ -19,21 +19,21 @@ pub enum Failure {
     Refused(Refusal),
 }
 
-/// What a host's status says, as far as routing cares.
+/// The parts of a host's error status that matter for routing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub code: Code,
-    /// None for a status that is not Conclave's own.
+    /// The Conclave error reason. `None` if the status did not come from Conclave.
     pub reason: Option<ErrorReason>,
     pub leader: Option<NamedLeader>,
-    /// When the host asks to be left alone this long.
+    /// The retry delay that the host requested, if any.
     pub retry_after: Option<Duration>,
 }
 
-/// Who leads a shard, as the host that was asked saw it; the higher term is the newer sight.
+/// A shard's leader according to the host that rejected the call. A higher term means newer information.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedLeader {
-    /// Its address or its node uuid.
+    /// The leader's address or node uuid.
     pub name: String,
     pub term: u64,
 }
@@ -50,36 +50,36 @@ impl From<&Status> for Refusal {
     }
 }
 
-/// Whether sending a call again can do harm.
+/// Classifies a call by whether it is safe to resend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repeat {
-    /// A read, or a write that carries a request id or a session's sequence.
+    /// Safe to resend: a read, or a write with a request id or a session sequence number.
     Recognised,
-    /// A write whose repetition would be another write.
+    /// Unsafe to resend: the write could be applied twice.
     Blind,
 }
 
-/// What to do next.
+/// The action to take after a failed attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Ask the leader that the refusal names, at once.
+    /// Retry immediately on the leader that the rejection names.
     Follow,
-    /// Nobody leads or nobody knows: ask again after a short, jittered wait.
+    /// No leader is known: retry after a short, jittered wait.
     WaitForLeader,
-    /// The shard map is old: wait for the newer one, then ask again.
+    /// The shard map is stale: wait for a newer map, then retry.
     AwaitTable,
-    /// Leave this host alone for a while and ask the next replica.
+    /// Avoid this host for a while and try the next replica.
     ProbeAnother,
-    /// The host is overloaded: ask again no sooner than this, if the caller's deadline leaves the time.
+    /// The host is overloaded: retry after this delay, if the caller's deadline allows it.
     After(Duration),
-    /// The answer is the caller's.
+    /// Return the host's status to the caller.
     Pass,
-    /// Tell the caller that the outcome is not known.
+    /// Report to the caller that the outcome is unknown.
     Unknown,
 }
 
 impl Failure {
-    /// Whether the call may have had its effect in spite of it.
+    /// True if the call may have taken effect despite this failure.
     pub fn leaves_doubt(&self) -> bool {
         match self {
             Failure::NotSent => false,
@@ -92,17 +92,17 @@ impl Failure {
     }
 }
 
-/// Whether a refusal may have been given before the host looked whether it knows the call: then it says nothing of what
-/// became of an earlier attempt.
+/// True if a host may return this status before it checks for a duplicate request. Such a status does not reveal
+/// whether an earlier attempt took effect.
 pub fn precedes_recognition(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
 }
 
-/// Wait before an overloaded host is asked again when it does not say how long.
+/// Default delay before retrying an overloaded host that did not request a specific delay.
 const OVERLOADED_WAIT: Duration = Duration::from_millis(100);
 
-/// The retry table.
+/// Returns the action to take after `failure`.
 pub fn next(failure: &Failure, repeat: Repeat) -> Next {
     match (failure, repeat) {
         (Failure::NotSent, _) => Next::ProbeAnother,
@@ -121,7 +121,7 @@ fn after_refusal(refusal: &Refusal, repeat: Repeat) -> Next {
         Some(ErrorReason::Overloaded) => Next::After(refusal.retry_after.unwrap_or(OVERLOADED_WAIT)),
         Some(ErrorReason::OutcomeUnknown) if repeat == Repeat::Recognised => Next::WaitForLeader,
         Some(_) => Next::Pass,
-        // A status without a reason is not the host's: something between us and it spoke.
+        // A status without a Conclave reason comes from a proxy or the transport, not from the host.
         None if refusal.code == Code::Unavailable => next(&Failure::Cut, repeat),
         None => Next::Pass,
     }
@@ -141,7 +141,7 @@ mod tests {
     fn the_table_is_as_written() {
         use ErrorReason as Reason;
         let wait = Duration::from_millis(100);
-        // Failure, what a recognised repetition does, what a blind one does.
+        // Columns: the failure, the action for a call that is safe to resend, and the action for a call that is not.
         let rows = [
             (Failure::NotSent, Next::ProbeAnother, Next::ProbeAnother),
             (Failure::Cut, Next::ProbeAnother, Next::Unknown),

@@ -1,8 +1,8 @@
-//! From a room to the host that leads its shard.
+//! Maps a room to the host that leads its shard.
 //!
-//! The table says which hosts hold a shard and in which epoch; hints say which of them leads. Hints are soft: a wrong
-//! one costs a hop, never a wrong answer, because a host that does not lead refuses. A host that did not answer is
-//! passed over for a second.
+//! The cluster table lists the hosts of each shard, and leader hints name the current leader. A wrong hint only costs
+//! an extra hop, because a host that is not the leader rejects the call. A host that did not answer is skipped for a
+//! second.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use conclave_types::{Clock, NodeUuid, ProjectId, RoomName, ShardId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// How long a host that did not answer is passed over while another may be asked.
+/// Time for which an unresponsive host is skipped, if another host is available.
 const SUSPECT_FOR: Duration = Duration::from_secs(1);
 
 /// A host of a shard.
@@ -24,12 +24,12 @@ pub struct ShardHost {
     pub address: Arc<str>,
 }
 
-/// Which hosts hold which shard: what routing reads of the cluster's table.
+/// The hosts of each shard, extracted from the cluster table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardMap {
-    /// Of the table it was read from; newer is higher.
+    /// Revision of the cluster table that this map was built from. Higher is newer.
     pub revision: u64,
-    /// By shard number; in each the replica that should lead stands first.
+    /// The hosts of each shard, indexed by shard number. The preferred leader comes first.
     pub shards: Vec<Vec<ShardHost>>,
 }
 
@@ -52,40 +52,40 @@ impl From<&ClusterTable> for ShardMap {
     }
 }
 
-/// Who leads a shard and since which term.
+/// A shard's leader and its Raft term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderHint {
     pub node: NodeUuid,
     pub term: u64,
 }
 
-/// What is known of a shard's leader.
+/// The router's information about a shard's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Known {
     hint: LeaderHint,
-    /// The leader said it itself, or has answered as one. Followers name a leader from its election on, some milliseconds
-    /// before it can answer.
+    /// True if the leader announced itself or has served a call. Followers name a newly elected leader a few
+    /// milliseconds before it can serve.
     serves: bool,
 }
 
 pub struct Router {
     map: watch::Sender<Option<Arc<ShardMap>>>,
     hints: Mutex<HashMap<ShardId, Known>>,
-    /// Told when something new is known.
+    /// Signals each change of the leader hints.
     news: watch::Sender<()>,
-    /// Until when, on the monotonic clock.
+    /// Unresponsive hosts, each with the monotonic time until which it is skipped.
     suspects: Mutex<HashMap<NodeUuid, Duration>>,
     clock: Arc<dyn Clock>,
 }
 
 impl Router {
-    /// A router without a map: it finds nothing until [`Router::replace_map`] is called.
+    /// Creates a router without a shard map. Lookups return `None` until [`Router::replace_map`] is called.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         let (map, news) = (watch::Sender::new(None), watch::Sender::new(()));
         Router { map, hints: Mutex::default(), news, suspects: Mutex::default(), clock }
     }
 
-    /// Takes a newer map; an older one is ignored.
+    /// Replaces the shard map, unless `map` is older than the current map.
     pub fn replace_map(&self, map: ShardMap) {
         self.map.send_if_modified(|present| {
             let newer = present.as_ref().is_none_or(|present| present.revision <= map.revision);
@@ -100,25 +100,25 @@ impl Router {
         self.map.borrow().clone()
     }
 
-    /// Waits until the map is newer than this revision, or there is one where there was none.
+    /// Waits for a shard map newer than `revision`, or for any map if `revision` is `None`.
     pub async fn newer_map(&self, revision: Option<u64>) {
         let newer = |map: &Option<Arc<ShardMap>>| map.as_ref().map(|map| map.revision) > revision;
-        // The sender is ours, so waiting ends only by a newer map.
+        // The router owns the sender, so the wait cannot fail.
         let _ = self.map.subscribe().wait_for(newer).await;
     }
 
-    /// The shard of a room; none while there is no map.
+    /// Returns the room's shard, or `None` if there is no shard map yet.
     pub fn shard_of(&self, project: &ProjectId, room: &RoomName) -> Option<ShardId> {
         let shards = u16::try_from(self.map()?.shards.len()).ok()?;
         Some(conclave_placement::shard_of(conclave_placement::slot(project, room), shards))
     }
 
-    /// Notes who leads by its own word. An older term than the known one says nothing.
+    /// Records a leader that announced itself. Ignores a hint with an older term.
     pub fn learn(&self, shard: ShardId, hint: LeaderHint) {
         self.note(shard, Known { hint, serves: true });
     }
 
-    /// Notes who leads by the word of another host.
+    /// Records a leader that another host named.
     pub fn hear(&self, shard: ShardId, hint: LeaderHint) {
         self.note(shard, Known { hint, serves: false });
     }
@@ -137,19 +137,19 @@ impl Router {
         }
     }
 
-    /// The leader that said so itself, unless it did not answer lately.
+    /// Returns the leader if it is known to be serving and is not suspected to be down.
     pub fn serving(&self, shard: ShardId) -> Option<ShardHost> {
         let known = self.known(shard).filter(|known| known.serves && !self.is_suspect(known.hint.node))?;
         self.host_of(shard, known.hint.node)
     }
 
-    /// Waits until a leader of the shard says that it serves, other than was known at the moment of the call. Hosts tell
-    /// it as it begins, so nobody who waits for an election needs to wait any longer.
+    /// Waits until a new leader of the shard announces that it is serving. Leaders announce this immediately, so calls
+    /// that wait for an election resume without delay.
     pub async fn news_of_leader(&self, shard: ShardId) {
         let mut news = self.news.subscribe();
         let before = self.known(shard);
         loop {
-            // The sender is ours.
+            // The router owns the sender, so the wait cannot fail.
             let _ = news.changed().await;
             let present = self.known(shard);
             if present.is_some_and(|known| known.serves) && present != before {
@@ -158,8 +158,8 @@ impl Router {
         }
     }
 
-    /// Waits until a newer leadership of the shard than known at the moment of the call is known, on another host than
-    /// this one. A host that hangs does not say that it was deposed; its successor says it for it.
+    /// Waits until a host other than `node` leads the shard in a newer term. A hung leader cannot report that it was
+    /// deposed, so its successor's hint is used instead.
     pub async fn led_elsewhere(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
         let known_term = self.known(shard).map_or(0, |known| known.hint.term);
@@ -169,7 +169,7 @@ impl Router {
             if let Some((hint, host)) = newer.and_then(|hint| Some((hint, self.host_of(shard, hint.node)?))) {
                 return (host, hint.term);
             }
-            // The sender is ours.
+            // The router owns the sender, so the wait cannot fail.
             let _ = news.changed().await;
         }
     }
@@ -207,7 +207,8 @@ impl Router {
         self.suspects.lock().get(&node).is_some_and(|until| *until > self.clock.monotonic())
     }
 
-    /// Where to ask first: the leader as far as known, else the first host that is not suspect, else the first.
+    /// Returns the host to try first: the known leader, else the first host not suspected to be down, else the first
+    /// host.
     pub fn first(&self, shard: ShardId) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;
@@ -216,8 +217,8 @@ impl Router {
         leading.or_else(|| hosts.iter().find(|host| !self.is_suspect(host.node))).or(hosts.first()).cloned()
     }
 
-    /// Where to ask after `asked` did not help: the leader if that is another, else the next host that is not suspect,
-    /// else the next.
+    /// Returns the host to try after `asked` failed: the known leader if it is another host, else the next host not
+    /// suspected to be down, else the next host.
     pub fn after(&self, shard: ShardId, asked: NodeUuid) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;
@@ -229,7 +230,7 @@ impl Router {
         leading.or_else(|| others.find(|host| !self.is_suspect(host.node))).or(next).cloned()
     }
 
-    /// The host of the shard that goes by this name: its address or its node uuid.
+    /// Returns the shard's host whose address or node uuid is `name`.
     pub fn host_named(&self, shard: ShardId, name: &str) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;

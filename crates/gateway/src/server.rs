@@ -1,4 +1,5 @@
-//! The listener: HTTP/2 for gRPC and HTTP/1 for WebSockets, told apart by what a connection begins with.
+//! Accepts client connections and serves HTTP/2 for gRPC and HTTP/1 for WebSockets. The first bytes select the
+//! protocol.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -21,19 +22,20 @@ use tower::{Service, ServiceExt};
 
 use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 
-/// Streams that one client connection may hold: sessions, server streams and waiting receives share it.
+/// Maximum number of concurrent HTTP/2 streams per client connection, shared by sessions, server streams and waiting
+/// receives.
 const MAX_STREAMS: u32 = 4_096;
-/// How long a connection may take to say what it is, and a request of HTTP/1 to say what it wants.
+/// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEAD_WITHIN: Duration = Duration::from_secs(30);
-/// Length of what a connection of HTTP/2 begins with. A request of HTTP/1 that is shorter is answered long before.
+/// Length of the HTTP/2 connection preface. A shorter HTTP/1 request is answered long before the timeout.
 const PREFACE_BYTES: usize = 24;
-/// Nothing is accepted for so long after it failed: too many open files stay so for a while, and trying is not free.
+/// Pause after a failed `accept`. Errors such as "too many open files" persist, so retrying at once would waste CPU.
 const NOT_ACCEPTED_PAUSE: Duration = Duration::from_millis(10);
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves until `cancel`, then takes no more connections and waits for those that are open to end. `max_age` is called
-/// for each connection, see [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
+/// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called for
+/// each connection, see [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
 pub async fn serve<S>(service: S, mut incoming: Incoming, max_age: impl Fn() -> Duration, cancel: CancellationToken)
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
@@ -49,7 +51,7 @@ where
         };
         let connection = match connection {
             Some(Ok(connection)) => connection,
-            // The connection's own fault, or too many files are open: others may still come.
+            // This connection failed or too many files are open. Later connections may still succeed.
             Some(Err(error)) => {
                 tracing::debug!(%error, "a connection was not accepted");
                 tokio::time::sleep(NOT_ACCEPTED_PAUSE).await;
@@ -91,7 +93,7 @@ where
                 served = served => if let Err(error) = served {
                     tracing::debug!(%error, "a connection broke");
                 },
-                () = silence(&heard) => tracing::debug!("a connection did not say what it is"),
+                () = silence(&heard) => tracing::debug!("connection sent no request in time"),
             }
         });
     }
@@ -119,7 +121,7 @@ async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     }
 }
 
-/// Returns if a connection has not begun in time. Whoever serves it waits for its first bytes without an end.
+/// Completes only if the connection has not sent its first bytes in time. hyper itself would wait for them forever.
 async fn silence(heard: &AtomicUsize) {
     tokio::time::sleep(HEAD_WITHIN).await;
     if heard.load(Ordering::Relaxed) >= PREFACE_BYTES {
@@ -153,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    /// Longer than a head may take.
+    /// Response delay of the test service. Longer than the header timeout.
     const ANSWERED_AFTER: Duration = Duration::from_secs(100);
     const MAX_AGE: Duration = Duration::from_secs(60);
 
@@ -169,13 +171,13 @@ mod tests {
         tokio::spawn(serve(service, incoming, || MAX_AGE, CancellationToken::new()))
     }
 
-    /// How long a connection on which this is said, and nothing more, stays open.
+    /// Sends `said` on a new connection and returns how long the connection stays open.
     async fn open_for(said: &str) -> Duration {
         let (near, mut far) = duplex(1 << 10);
         let serving = serving(near);
         let began = Instant::now();
         far.write_all(said.as_bytes()).await.unwrap();
-        // For the rest of time, as far as a test is concerned.
+        // The timeout stands in for "never closed".
         let _ = tokio::time::timeout(2 * ANSWERED_AFTER, far.read_to_end(&mut Vec::new())).await;
         serving.abort();
         began.elapsed()
@@ -190,7 +192,7 @@ mod tests {
         let connection = tokio::spawn(connection);
         let call = Request::post("http://gateway/").header(USER_AGENT, agent).body(Body::empty()).unwrap();
         assert_eq!(calls.send_request(call).await.unwrap().status(), StatusCode::OK);
-        // For the rest of time, as far as a test is concerned.
+        // The timeout stands in for "never closed".
         let _ = timeout(2 * ANSWERED_AFTER, connection).await;
         serving.abort();
         began.elapsed()

@@ -1,4 +1,4 @@
-//! Sessions: streams that outlive the host they are attached to.
+//! Serves sessions: bidirectional client streams that survive the failure of their host.
 //!
 //! ```text
 //! client frames ──► ledger (until answered) ──► host
@@ -6,18 +6,17 @@
 //!
 //!    Hello            Welcome              stream lost, GoAway, no leader
 //! ───────► attaching ─────────► attached ─────────────────────────────────► attaching …
-//!              │ 10 s without Welcome, or refused         │ the host's last word, client gone, token over
+//!              │ 10 s without Welcome, or refused         │ final status from host, client gone, token expired
 //!              └──────────────► ended ◄───────────────────┘
 //! ```
 //!
-//! [`ledger`] keeps what is owed, [`standing`] what stays in force, [`attach`] finds the leader and says Hello,
-//! [`relay`] moves frames both ways. While attaching the client is not read; it notices a pause. Frames are moved as the
-//! bytes they came in, many at a time.
+//! [`ledger`] keeps the unanswered frames, [`standing`] keeps the active subscriptions and participant, [`attach`]
+//! finds the leader and sends Hello, and [`relay`] forwards frames in both directions. While attaching, the gateway
+//! does not read from the client, which sees a pause. Frames are forwarded as raw bytes, in batches.
 //!
-//! A frame is sent again byte for byte, so a receive that waits begins its wait anew after a loss: its reply may come
-//! later than asked by the time that was waited before. `acknowledged` is the client's word alone and is never made up
-//! here; a bare acknowledgement or a ping that was under way when a host was lost is not sent again, because the next
-//! frame makes up for it.
+//! Frames are resent unchanged, so a waiting receive restarts its timeout after a failover, and its reply may be late
+//! by the time already waited. Only the client sets `acknowledged`; the gateway never does. A bare acknowledgement or a
+//! ping that was in flight during a failover is not resent, because the next frame supersedes it.
 
 mod attach;
 mod ledger;
@@ -55,9 +54,9 @@ use relay::Relay;
 use standing::Standing;
 
 pub const CONNECT_PATH: &str = "/conclave.v1.SessionService/Connect";
-/// Trailer with the newest resume token when a stream ends that may be resumed.
+/// Name of the trailer that carries the newest resume token when a resumable stream ends.
 pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
-/// Clients of a gateway that shuts down come back spread over this time.
+/// Range of the random reconnect delay that clients get when the gateway shuts down.
 pub const COME_BACK_WITHIN_MS: std::ops::Range<u64> = 0..500;
 
 /// Opens the client's stream and serves it in a task of its own, owned by the gateway.
@@ -78,15 +77,15 @@ pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body
 struct Client {
     body: Body,
     deframer: Deframer,
-    /// Frames that came together with Hello and wait for Welcome.
+    /// Frames that arrived together with Hello. They are forwarded after Welcome.
     rest: Run,
-    /// The client may send more.
+    /// True until the client closes its side of the stream.
     open: bool,
     to_client: mpsc::Sender<Part>,
 }
 
 impl Client {
-    /// The next frames; an empty run when the client has closed its side.
+    /// Reads the next frames. Returns an empty run when the client has closed its side.
     async fn read(&mut self) -> Result<Run, End> {
         match wire::read(&mut self.body).await {
             Read::Data(bytes) => {
@@ -101,7 +100,7 @@ impl Client {
         }
     }
 
-    /// Reads frames until there are some; none when the client closed before it said anything.
+    /// Waits for the first complete frames. Returns `None` if the client closes without sending any.
     async fn first(&mut self) -> Result<Option<Run>, End> {
         while self.open {
             let run = self.read().await?;
@@ -113,24 +112,24 @@ impl Client {
     }
 }
 
-/// Why a client's stream ends.
+/// The reason why a client's stream ends.
 #[derive(Debug)]
 enum End {
-    /// The host's last word, or the gateway's.
+    /// The final status, from the host or from the gateway.
     Status(Status),
     ClientGone,
     /// The gateway shuts down.
     Closing,
 }
 
-/// What is known of the session beyond its streams.
+/// The session state that survives a change of host.
 struct Session {
-    /// `Hello` as the client sent it, framed.
+    /// The client's original `Hello`, with its gRPC prefix.
     hello: Bytes,
     room: String,
-    /// Of the last `Welcome`; none before the first.
+    /// The resume token from the latest `Welcome`, if any.
     resume_token: Option<Bytes>,
-    /// There were streams before the present one, so a host may answer a frame again.
+    /// True after a failover, when a host may answer a frame for the second time.
     repeated: bool,
     ledger: Ledger,
     standing: Standing,
@@ -139,7 +138,7 @@ struct Session {
 }
 
 impl Session {
-    /// What to attach with now, framed.
+    /// Returns the `Hello` for the next attachment, with its gRPC prefix.
     fn hello(&self) -> Bytes {
         match &self.resume_token {
             None => self.hello.clone(),
@@ -182,7 +181,7 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
     }
 }
 
-/// Serves the stream to its end. Losing a host is no end.
+/// Serves the client's stream until it ends, and reattaches after each host failure.
 async fn drive(
     core: &Core,
     caller: &Caller,
@@ -233,7 +232,7 @@ async fn attaching<'a>(
     Ok(Attaching { core, onward, shard })
 }
 
-/// Reads `Hello`, which must come first, and gives back the frames behind it.
+/// Parses the first frame, which must be `Hello`. Returns the new session and the remaining frames.
 fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
     let (hello_frame, rest) = first.split_first();
     let envelope = ClientEnvelope::peek(hello_frame.single()).map_err(ApiError::from)?;
@@ -254,7 +253,7 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
 }
 
 fn last_word(mut status: Status, token: Option<Bytes>) -> Part {
-    // Who brings a new participant token may resume as well.
+    // The client can also resume after UNAUTHENTICATED, with a new participant token.
     if let (Code::Unavailable | Code::Unauthenticated, Some(token)) = (status.code(), token) {
         status.metadata_mut().insert_bin(RESUME_TOKEN_TRAILER, MetadataValue::from_bytes(&token));
     }

@@ -1,23 +1,22 @@
-//! Server streams: one request, elements for as long as the client listens.
+//! Serves server-streaming calls, and resumes them on the next leader after a host failure.
 //!
 //! ```text
-//! request ──► collected ──► asking the leader ──► open: elements are handed on
-//!                                 ▲   │ 10 s without a leader, or refused      │ the host's last word, client gone,
-//!                                 │   └──────────────► ended ◄─────────────────┤ token over, the gateway stops
+//! request ──► collected ──► asking the leader ──► open: elements are forwarded
+//!                                 ▲   │ 10 s without a leader, or refused      │ final status from host, client gone,
+//!                                 │   └──────────────► ended ◄─────────────────┤ token expired, gateway shutdown
 //!                                 └────────────────────────────────────────────┘ host lost
 //! ```
 //!
-//! A stream outlives its host as a session does: the next leader is asked with the same request and, where the method
-//! has a place for it, with the last revision that the client was given; the client notices a pause. What it was given
-//! is never sent again and nothing is passed over, because an element's revision counts once the element is handed on.
-//! A method without such a place is begun anew. Hosts are told the same name for the stream each time, so that a
-//! consumer of a queue goes on as who it was. The gateway also reports to the host when the client of a consumer
+//! After a host failure, the gateway sends the same request to the next leader, with the last forwarded revision if the
+//! method supports that. The client sees only a pause: no element is repeated or skipped, because a revision is
+//! recorded when its element is forwarded. Other methods restart from the beginning. Every attempt uses the same stream
+//! id, so a queue consumer keeps its identity. The gateway also reports to the host when a consumer's client
 //! disconnects. The host cannot detect that itself, because its stream ends in the same way when the gateway stops.
 //!
-//! The client gets its response headers once a host has accepted the stream, see [`PendingStream`].
-//! Elements are handed on as bytes, many at a time; of each only its revision is read. The host is not read while the
-//! client's stream is full: that is the back pressure. On an idle stream the client gets empty batches, so that proxies do
-//! not close it. A deadline is the client's own to keep.
+//! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. Elements are
+//! forwarded as bytes, in batches, and only their revisions are decoded. For backpressure, the host is not read while
+//! the client's stream is full. On an idle stream the client gets empty batches, so that proxies do not close it. The
+//! gateway does not enforce the client's deadline.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -47,7 +46,7 @@ use crate::session::{COME_BACK_WITHIN_MS, MAX_HOST_FRAME_BYTES};
 use crate::unary;
 use crate::wire::{self, Onward, Part, Read};
 
-/// How long a client whose stream finds no place is asked to stay away.
+/// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
 /// Hosts of version 0.1.0 answer UNIMPLEMENTED. They treat a crash like any other end of a stream.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
@@ -95,7 +94,8 @@ async fn serve(
     };
 }
 
-/// Serves the stream to its end. Losing a host is no end. Sets `refuse` to none once a host has accepted the stream.
+/// Serves the stream until it ends, and reopens it after each host failure. Sets `refuse` to `None` once a host has
+/// accepted the stream.
 async fn drive<'a>(
     core: &'a Core,
     caller: &Caller,
@@ -123,7 +123,8 @@ async fn drive<'a>(
             Stopped::Ended(status) => return status,
             Stopped::Lost(lost) => {
                 tracing::debug!(path = method.path, failure = ?lost.failure, "stream lost its host");
-                // A host that takes streams and loses them at once uses up the patience as a silent one does.
+                // Reset the retry timeout only after progress, so that a host which accepts streams and drops them at
+                // once cannot cause endless retries.
                 if taken == Taken::Elements {
                     course = Course::after(core, asked.shard, STREAM_PATIENCE, host);
                 }
@@ -133,14 +134,14 @@ async fn drive<'a>(
     }
 }
 
-/// A stream at a host.
+/// An open stream to a host.
 struct Opened {
     host: ShardHost,
     body: Body,
     _guard: StreamGuard,
 }
 
-/// What came of a host before its stream stopped.
+/// Records if a host delivered any elements before its stream stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Taken {
     Nothing,
@@ -148,20 +149,20 @@ enum Taken {
 }
 
 enum Stopped {
-    /// With the client's last word.
+    /// The stream ends with this final status for the client.
     Ended(Status),
-    /// The host is lost; the stream is not.
+    /// The host failed, and the stream must be reopened.
     Lost(Failed),
 }
 
-/// What the client asked for, and how far it was answered.
+/// The client's request and the progress of its stream.
 struct Asked<'a> {
     core: &'a Core,
     onward: &'a Onward,
     method: &'static Method,
     shard: ShardId,
     request: Request,
-    /// The last one that an element carried which the client was given; 0 before that.
+    /// The revision of the last element forwarded to the client, or 0 if none.
     revision: u64,
 }
 
@@ -191,7 +192,7 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// The request, to go on behind what the client was given.
+    /// Returns the request, adjusted to resume after the last forwarded revision.
     fn request_now(&self) -> Bytes {
         match self.method.resume {
             _ if self.revision == 0 => self.request.message.clone(),
@@ -212,7 +213,7 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// Hands elements on until the stream stops, or until another host is known to lead the shard.
+    /// Forwards elements until the stream stops, or until another host is known to lead the shard.
     async fn hand_on(
         &mut self,
         mut opened: Opened,
@@ -257,24 +258,26 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// Encodes an element without events. It repeats the client's cursor. All streaming methods number these fields alike.
+    /// Encodes an element without events that repeats the client's cursor. All streaming methods use the same field
+    /// numbers for it.
     fn empty_batch(&self) -> Bytes {
         let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
         framed(&FollowMessagesResponse { revision: self.cursor(), body })
     }
 
-    /// Returns the revision up to which the client has everything. Before the first element it is that of its request.
+    /// Returns the revision up to which the client has all events. Before the first element, this is the request's
+    /// `after_revision`.
     fn cursor(&self) -> u64 {
         match self.method.resume {
             Resume::AfterRevision | Resume::AfterRevisionWithoutCreate if self.revision == 0 => {
-                // `after_revision` has the same number as the revision of an element.
+                // `after_revision` has the same field number as an element's `revision`.
                 peek_revision(&self.request.message).unwrap_or_default()
             }
             _ => self.revision,
         }
     }
 
-    /// Takes note of the revisions of what is handed on next.
+    /// Records the last revision among the elements that are about to be forwarded.
     fn note(&mut self, run: &Run) -> Result<(), Status> {
         for message in run.messages() {
             let revision = peek_revision(run.payload(message)).map_err(|error| {
@@ -289,7 +292,8 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// A host's end of a stream: well, with a status to look into, or cut off.
+/// Classifies the end of a host's stream. OK ends the client's stream; an error or a missing status goes to the retry
+/// logic.
 fn ended(status: Option<Status>) -> Stopped {
     match status {
         Some(status) if status.code() == Code::Ok => Stopped::Ended(status),
@@ -297,9 +301,9 @@ fn ended(status: Option<Status>) -> Stopped {
     }
 }
 
-/// A request that is kept as long as its stream.
+/// A request that is retained, within the memory budget, for the lifetime of its stream.
 struct Request {
-    /// In a buffer of its own.
+    /// A copy of the request, so that the receive buffer can be freed.
     message: Bytes,
     budget: Arc<RetainedBudget>,
 }

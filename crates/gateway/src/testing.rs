@@ -1,11 +1,11 @@
-//! What tests of this crate share.
+//! Shared helpers for this crate's tests.
 
 use std::time::Duration;
 
 use conclave_types::{Clock, Timestamp};
 use parking_lot::Mutex;
 
-/// A clock that moves when told to.
+/// A clock that only advances manually.
 #[derive(Debug, Default)]
 pub struct ManualClock(Mutex<Duration>);
 

@@ -1,4 +1,5 @@
-//! Calls with one request: collected, routed by field 1, forwarded as bytes, answered as bytes.
+//! Forwards unary calls: reads the request, routes it by the resource name in field 1, and relays request and response
+//! as bytes.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -26,22 +27,23 @@ use crate::retry::{Repeat, precedes_recognition};
 use crate::routing::ShardHost;
 use crate::wire::{self, Onward, Read};
 
-/// How long a call without a deadline of its own is tried again; longer than any election takes.
+/// Retry timeout for a call without a deadline. Longer than any election takes.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Most bytes of one answer that are held in memory. Hosts keep theirs within the 4 MiB that gRPC clients read by default.
+/// Maximum size of a response that is buffered in memory. Hosts keep responses within the 4 MiB that gRPC clients
+/// accept by default.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
 
-/// One call on its way.
+/// A unary call that is being forwarded.
 pub struct Call<'a> {
     pub core: &'a Core,
     pub caller: &'a Caller,
     pub path: &'static str,
     pub onward: Onward,
-    /// When the caller stops waiting, on the monotonic clock.
+    /// The caller's deadline, on the monotonic clock.
     pub deadline: Option<Duration>,
 }
 
-/// A host's whole answer: what it said, byte for byte.
+/// A host's complete, unmodified response.
 #[derive(Debug)]
 pub struct Answer {
     head: HeaderMap,
@@ -57,7 +59,7 @@ impl Answer {
         response
     }
 
-    /// The message inside.
+    /// Returns the response message without its gRPC prefix.
     pub fn message(&self) -> &[u8] {
         self.data.get(PREFIX_BYTES..).unwrap_or_default()
     }
@@ -83,7 +85,7 @@ impl<'a> Call<'a> {
         answer.map_err(|status| disable_unsafe_retry(status, repeat))
     }
 
-    /// Forwards a read to a shard's leader, trying again as the retry table says.
+    /// Forwards a read to a shard's leader, retrying according to the retry table.
     pub async fn to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
         self.course_to(shard, request, Repeat::Recognised, false).await
     }
@@ -98,7 +100,7 @@ impl<'a> Call<'a> {
         self.core.retries.deposit();
         let patience = self.deadline.map_or(PATIENCE, |deadline| deadline.saturating_sub(self.core.clock.monotonic()));
         let mut course = Course::new(self.core, shard, patience);
-        // An attempt may have had its effect, and nobody has said so.
+        // True once an attempt has failed with an unknown outcome.
         let mut in_doubt = false;
         loop {
             let host = course.target().map_err(|_| Status::from(ApiError::no_leader()))?;
@@ -125,8 +127,8 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// An attempt that is given up once another host leads, if the call may be made again: the one that was asked may
-    /// hang.
+    /// Makes one attempt. If the call is safe to resend, abandons the attempt when another host becomes leader, because
+    /// the old leader may hang.
     async fn attempt_while_led(
         &self,
         shard: ShardId,
@@ -172,7 +174,7 @@ impl<'a> Call<'a> {
                 Ok(Answer { head: head.headers, data: joined(parts), trailers })
             }
             Some(status) => Err(Failed::ended(Some(status))),
-            // A body that ends without a status was cut by whatever carried it.
+            // A body that ends without a status means that the connection broke.
             None => Err(Failed::cut()),
         }
     }
@@ -211,12 +213,13 @@ pub async fn collect(mut body: Body) -> Result<Run, Status> {
     if request.is_empty() { Err(malformed("a unary call has one message")) } else { Ok(request) }
 }
 
-/// The room that a resource name lies in.
+/// Extracts the room name from a resource name.
 pub fn room_of(resource: &str) -> Result<RoomName, Status> {
     conclave_proto::resource::room_of(resource).map_err(|error| ApiError::from(error).into())
 }
 
-/// The shard of one of the caller's rooms; waits a little for a gateway that has just started to get its shard map.
+/// Returns the shard of a room in the caller's project. On a newly started gateway, first waits briefly for the shard
+/// map.
 pub async fn shard_of(core: &Core, caller: &Caller, room: &RoomName) -> Result<ShardId, Status> {
     if core.router.map().is_none() {
         let _ = tokio::time::timeout(PATIENCE, core.router.newer_map(None)).await;
@@ -224,7 +227,7 @@ pub async fn shard_of(core: &Core, caller: &Caller, room: &RoomName) -> Result<S
     core.router.shard_of(caller.project(), room).ok_or_else(|| ApiError::no_leader().into())
 }
 
-/// The status for bytes that are not the messages they should be.
+/// Converts a gRPC framing error into a status.
 pub fn frame_refused(what: &str, error: FrameError) -> Status {
     match error {
         FrameError::TooLarge { limit, actual } => ApiError::request_too_large(what, limit, actual).into(),
@@ -241,7 +244,7 @@ pub fn malformed(why: &'static str) -> Status {
     ApiError::new(ErrorReason::Malformed, why).into()
 }
 
-/// The caller's deadline passed while a host had the call.
+/// Returns the status for a call whose deadline passed during an attempt.
 fn late(repeat: Repeat) -> Status {
     match repeat {
         Repeat::Recognised => Status::deadline_exceeded("the deadline passed before an answer came"),
@@ -249,8 +252,8 @@ fn late(repeat: Repeat) -> Status {
     }
 }
 
-/// Disables gRPC's own retry where it could write twice. A usual retry policy repeats every call that is UNAVAILABLE. With a
-/// request id that is safe, and tells the client what happened.
+/// Disables the client's automatic gRPC retry if it could apply a write twice. A typical retry policy repeats every
+/// UNAVAILABLE call, which is safe only with a request id.
 fn disable_unsafe_retry(status: Status, repeat: Repeat) -> Status {
     let may_have_happened =
         matches!(reason_of(&status), None | Some(ErrorReason::OutcomeUnknown | ErrorReason::Internal));
@@ -262,9 +265,9 @@ fn message_of(request: &Run) -> Result<&[u8], Status> {
     Ok(request.payload(message))
 }
 
-/// Whether this field of the request, a string, is set. Bytes that are no message have none; the host refuses them.
+/// True if the string field `field` of the request is non-empty. False for a malformed message, which the host rejects.
 fn has_request_id(message: &[u8], field: u32) -> bool {
-    // One byte is the length of an empty string.
+    // The value includes its length prefix, so an empty string takes one byte.
     last(message, field).is_some_and(|(kind, value)| kind == WireType::LengthDelimited && value.len() > 1)
 }
 
@@ -272,7 +275,8 @@ fn is_true(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(_, value)| value != [0])
 }
 
-/// The value of a field that counts, as it was written; none where the message cannot be read.
+/// Returns the encoded last occurrence of a field, which wins in protobuf. Returns `None` if it is absent or the
+/// message is malformed.
 fn last(mut message: &[u8], field: u32) -> Option<(WireType, &[u8])> {
     let mut found = None;
     while !message.is_empty() {

@@ -1,14 +1,14 @@
-//! Editors on WebSockets: `y-websocket` and Hocuspocus, as they come from npm.
+//! Serves WebSocket connections from unmodified `y-websocket` and Hocuspocus clients.
 //!
 //! ```text
-//! /yjs/{room}/{document}?token=…&create=false    y-websocket: one document, named by the address
+//! /yjs/{room}/{document}?token=…&create=false    y-websocket: one document, named by the URL
 //! /hocuspocus/{room}                             Hocuspocus: documents by name, each with its token in a message
 //! ```
 //!
-//! Each document that an editor opens is a session of its own, served by this process as any client's: what survives the
-//! loss of a host there survives it here. [`conclave_y_protocols`] says what the messages mean; here are the sockets.
+//! Each document that an editor opens gets its own in-process session, and so survives a host failure like any other
+//! session. [`conclave_y_protocols`] implements the message protocols; this module handles the sockets.
 //!
-//! A token in an address must not reach a log: no address is logged, here or elsewhere.
+//! URLs may contain tokens, so they must never be logged.
 
 mod closing;
 mod document;
@@ -32,10 +32,10 @@ use crate::auth::{Authority, Caller};
 use crate::core::Core;
 use handshake::{Address, Refused};
 
-/// How long a client may take from our answer to an upgraded connection.
+/// Timeout from the handshake response until the connection is upgraded.
 const UPGRADE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Whether the path is an editor's.
+/// True if the path is a WebSocket endpoint for editors.
 pub fn is_ours(path: &str) -> bool {
     handshake::protocol(path).is_some()
 }
@@ -54,7 +54,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
     };
     let (serving, authority) = (core.clone(), authority.clone());
     core.sockets.spawn(async move {
-        // Fails when the client has gone between its request and our answer.
+        // The upgrade fails if the client disconnected before it received the handshake response.
         let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_WITHIN, upgrade).await else { return };
         let socket = socket::Socket::new(TokioIo::new(upgraded));
         authority.keys_known().await;
@@ -67,24 +67,24 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
     answer
 }
 
-/// What serving one socket needs.
+/// The shared state and request headers needed to serve one socket.
 struct Desk {
     core: Arc<Core>,
     authority: Arc<Authority>,
     headers: http::HeaderMap,
 }
 
-/// What a token lets its bearer do with one document.
+/// A verified caller and its access to one document.
 struct Admitted {
     caller: Caller,
-    /// `rooms/{room}`.
+    /// The room's resource name, `rooms/{room}`.
     room: String,
     document: String,
     read_only: bool,
 }
 
 impl Desk {
-    /// Checks names and token. What depends on the room is checked by its host.
+    /// Validates the room name, document name and token. The host performs the checks that need the room's state.
     fn admit(&self, room: &str, document: &str, token: &str) -> Result<Admitted, Close> {
         let malformed =
             |what: &str, error: &dyn std::fmt::Display| Close::new(Close::MALFORMED, format!("{what}: {error}"));

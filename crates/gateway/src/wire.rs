@@ -1,4 +1,4 @@
-//! gRPC over HTTP/2 as the gateway speaks it: heads, trailers and bodies, without a codec between.
+//! Builds and reads raw gRPC headers, trailers and bodies, without a message codec.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -22,13 +22,13 @@ const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const STREAM: HeaderName = HeaderName::from_static(STREAM_HEADER);
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
-/// Headers of the caller that go on to the host: the trace context, nothing else.
+/// Request headers that are forwarded to the host: only the trace context.
 const FORWARDED_HEADERS: [HeaderName; 2] = [HeaderName::from_static("traceparent"), TRACESTATE];
 
 /// Delay in milliseconds that gRPC's own retry obeys; -1 disables it. gRPC reads neither our reasons nor `RetryInfo`.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// A status as a whole response.
+/// Builds a trailers-only response from a status.
 pub fn refused(status: &Status) -> http::Response<Body> {
     let mut response: http::Response<Body> = status.clone().into_http();
     if let Some(delay) = retry_after_of(status) {
@@ -43,7 +43,7 @@ pub fn without_retry(mut status: Status) -> Status {
     status
 }
 
-/// The head of a response whose body and trailers follow.
+/// Builds a gRPC response with the given body.
 pub fn response(body: Body) -> http::Response<Body> {
     let mut response = http::Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, GRPC);
@@ -56,18 +56,18 @@ pub fn answered(framed: Bytes) -> http::Response<Body> {
     response(Body::new(Full::new(framed).with_trailers(async move { Some(Ok(trailers)) })))
 }
 
-/// A status as trailers.
+/// Encodes a status as trailers.
 pub fn trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(4);
     if status.add_header(&mut trailers).is_err() {
-        // Only a message that is no header value fails, and messages are escaped.
+        // This should not happen: only an invalid header value fails, and status messages are escaped.
         trailers.clear();
         trailers.insert("grpc-status", HeaderValue::from(status.code() as i32));
     }
     trailers
 }
 
-/// What a forwarded request takes over from the caller's.
+/// The headers and claims that the gateway adds to each request that it forwards for a caller.
 #[derive(Clone)]
 pub struct Onward {
     headers: HeaderMap,
@@ -75,7 +75,8 @@ pub struct Onward {
 }
 
 impl Onward {
-    /// `voucher`: signs the claims that stand in for the caller's token.
+    /// Copies the forwarded headers from the caller's request. `voucher` signs the claims that replace the caller's
+    /// token.
     pub fn new(caller: &HeaderMap, voucher: Voucher) -> Self {
         let mut headers = HeaderMap::with_capacity(6);
         headers.insert(TE, HeaderValue::from_static("trailers"));
@@ -88,14 +89,14 @@ impl Onward {
         Onward { headers, voucher }
     }
 
-    /// For each attempt of one client's stream.
+    /// Adds the stream id header, which is the same for every attempt of one client stream.
     pub fn of_stream(mut self, number: u64) -> Self {
         let name = HeaderValue::try_from(format!("{number:016x}")).expect("digits are a header value");
         self.headers.insert(STREAM, name);
         self
     }
 
-    /// `timeout`: what is left of the caller's deadline.
+    /// Builds a request to a host. `timeout` is the time remaining until the caller's deadline.
     pub fn request(&self, path: &'static str, timeout: Option<Duration>, body: Body) -> http::Request<Body> {
         let mut request = http::Request::new(body);
         *request.method_mut() = http::Method::POST;
@@ -127,7 +128,7 @@ pub fn single(framed: Bytes) -> Body {
     Body::new(Full::new(framed))
 }
 
-/// The caller's `grpc-timeout`; none when absent or unreadable.
+/// Parses the caller's `grpc-timeout` header. Returns `None` if it is absent or malformed.
 pub fn timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(GRPC_TIMEOUT)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -146,7 +147,7 @@ pub fn timeout(headers: &HeaderMap) -> Option<Duration> {
     }
 }
 
-/// At most eight digits, in milliseconds as long as they suffice.
+/// Formats a `grpc-timeout` value of at most eight digits: in milliseconds if that fits, otherwise in seconds.
 fn timeout_value(timeout: Duration) -> HeaderValue {
     const MOST: u128 = 99_999_999;
     let text = match timeout.as_millis() {
@@ -156,7 +157,7 @@ fn timeout_value(timeout: Duration) -> HeaderValue {
     HeaderValue::try_from(text).expect("digits and a letter are a header value")
 }
 
-/// The status that a head or trailers carry; none if they carry none.
+/// Returns the gRPC status in these headers or trailers, if any.
 pub fn status_of(headers: &HeaderMap) -> Option<Status> {
     Status::from_header_map(headers)
 }
@@ -171,12 +172,12 @@ pub enum Part {
     End,
 }
 
-/// Parts of one body that may wait to be sent: enough that writer and connection do not take turns, few enough that
-/// waiting to send is felt where it matters.
+/// Capacity of a body's channel: large enough that the writer and the connection work concurrently, and small enough
+/// for prompt backpressure.
 const PARTS_WAITING: usize = 8;
 
-/// A body written part by part, to its last part. A sender that is dropped before it has sent that resets the stream:
-/// whoever reads never takes what was broken off for what was ended. When the reader goes, sending fails.
+/// Creates a streaming body and its sender. Dropping the sender before the last part resets the stream, so the reader
+/// cannot mistake an aborted body for a complete one. Sending fails once the reader is dropped.
 pub fn written() -> (mpsc::Sender<Part>, Body) {
     let (sender, parts) = mpsc::channel(PARTS_WAITING);
     (sender, Body::new(Written { parts, ended: false }))
@@ -184,7 +185,7 @@ pub fn written() -> (mpsc::Sender<Part>, Body) {
 
 struct Written {
     parts: mpsc::Receiver<Part>,
-    /// The last part was taken.
+    /// True once the last part has been read.
     ended: bool,
 }
 
@@ -208,17 +209,17 @@ impl http_body::Body for Written {
     }
 }
 
-/// What is read next from a body.
+/// The result of reading from a body.
 #[derive(Debug)]
 pub enum Read {
     Data(Bytes),
-    /// The end; a response's end carries its trailers.
+    /// The end of the body, with the trailers if it is a response.
     End(Option<HeaderMap>),
     /// The stream broke.
     Broken,
 }
 
-/// Reads on. May be dropped at any time without losing what was not returned.
+/// Reads the next frame of a body. Cancel-safe: dropping the future loses no data.
 pub async fn read(body: &mut Body) -> Read {
     match body.frame().await {
         None => Read::End(None),

@@ -1,4 +1,4 @@
-//! A gateway between real clients and hosts that are lost, step down or refuse.
+//! Tests the gateway with real clients, and with hosts that crash, step down or reject calls.
 
 #[path = "../../client/tests/support/cluster.rs"]
 #[expect(dead_code, reason = "shared with the client's tests, which use the rest")]
@@ -315,7 +315,7 @@ async fn stream_refused_by_its_host_gets_no_response_headers() {
     let edge = Edge::start().await;
     let mut rooms = RoomServiceClient::new(edge.channel().await);
     let request = WatchRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() };
-    // With response headers the call would return a stream, and the stream the error.
+    // If the gateway had sent response headers, the call would succeed and the error would arrive on the stream.
     let refused = in_time(rooms.watch_room(signed_request(request))).await.unwrap_err();
     assert_eq!(reason_of(&refused), Some(ErrorReason::RoomNotFound));
 }

@@ -1,4 +1,4 @@
-//! Attaches a session to the leader of its shard: Hello out, Welcome in.
+//! Attaches a session to the leader of its shard: sends Hello and waits for Welcome.
 
 use bytes::Bytes;
 use conclave_proto::envelope::{ServerEnvelope, body};
@@ -16,37 +16,38 @@ use crate::routing::ShardHost;
 use crate::session::CONNECT_PATH;
 use crate::wire::{self, Onward, Part, Read};
 
-/// Most bytes of one frame of a host: 128 deliveries of 256 KiB and their envelopes.
+/// Maximum size of a frame from a host: 128 deliveries of 256 KiB and their envelopes.
 pub const MAX_HOST_FRAME_BYTES: usize = 40 << 20;
 
-/// Where and as whom a session attaches, again and again.
+/// The shard and caller identity used for every attachment of a session.
 pub struct Attaching<'a> {
     pub core: &'a Core,
     pub onward: &'a Onward,
     pub shard: ShardId,
 }
 
-/// A stream to a host that has welcomed the session.
+/// A stream to a host that has answered Hello with Welcome.
 pub struct Attached {
     pub host: ShardHost,
-    /// None once the host was told that the client will send no more. Dropped without that, as when the client is cut off
-    /// or the gateway stops, it resets the stream: the host keeps the session's participant for its lease.
+    /// Sender for the request stream; `None` after the client's half-close was forwarded. Dropping it earlier, as on a
+    /// client disconnect or gateway shutdown, resets the stream. The host then keeps the participant until its lease
+    /// expires.
     pub to_host: Option<mpsc::Sender<Part>>,
     pub body: Body,
     pub deframer: Deframer,
-    /// Begins with Welcome; not looked through yet.
+    /// The host's first frames, starting with Welcome. Not processed yet.
     pub first: Run,
     pub _guard: StreamGuard,
 }
 
-/// A stream that ended while the session lives on.
+/// A host stream that failed while its session continues.
 pub struct Lost {
     pub host: ShardHost,
     pub failed: Failed,
 }
 
 impl Attaching<'_> {
-    /// Attaches with this `Hello`. `lost`: the stream before, if there was one.
+    /// Attaches to the leader with `hello`. `lost` is the previous host stream, if any.
     pub async fn attach(&self, hello: Bytes, lost: Option<Lost>) -> Result<Attached, Status> {
         let (mut course, failed) = match lost {
             None => (Course::new(self.core, self.shard, STREAM_PATIENCE), None),

@@ -1,8 +1,8 @@
-//! The client frames that no reply has come for.
+//! Keeps the client frames that have no reply yet.
 //!
-//! They are what the gateway owes the client after it lost the host: sent again to the new leader, in order and byte
-//! for byte. Invariant: a frame is in here from before it is sent until its reply is passed on, so none is lost and no
-//! reply is passed on twice.
+//! After a host failure, the gateway resends these frames to the new leader, in order and unchanged. Invariant: a frame
+//! is in the ledger from before it is sent until its reply is forwarded, so no frame is lost and no reply is forwarded
+//! twice.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use conclave_types::limits::{MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES
 
 use crate::retained::RetainedBudget;
 
-/// What may wait in one class; past it the client is not read.
+/// Limits on the unanswered frames of one class. At a limit, the gateway stops reading from the client.
 const FRAMES_LIMIT: usize = MAX_UNACKNOWLEDGED_FRAMES;
 const BYTES_LIMIT: usize = MAX_UNACKNOWLEDGED_BYTES;
 
-/// Places of answered frames that are kept before they are cleared away all at once.
+/// Number of answered entries above which they are removed from the queue in one pass.
 const MAX_ANSWERED: usize = 256;
 
-/// Durable frames and others are bounded apart, so that receives which wait do not keep sends out.
+/// Durable and transient frames have separate limits, so that waiting receives cannot block sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -30,7 +30,7 @@ pub enum FrameClass {
 struct Unanswered {
     sequence: u64,
     class: FrameClass,
-    /// With its gRPC prefix; none once it is answered.
+    /// The frame with its gRPC prefix, or `None` once it is answered.
     frame: Option<Bytes>,
 }
 
@@ -42,9 +42,9 @@ struct Load {
 
 #[derive(Debug)]
 pub struct Ledger {
-    /// By sequence, rising. The front is always unanswered.
+    /// Entries in ascending sequence order. The first entry is always unanswered.
     frames: VecDeque<Unanswered>,
-    /// How many of them are answered and wait for those before them.
+    /// Number of answered entries that are still in `frames` because an earlier frame is unanswered.
     answered: usize,
     durable: Load,
     transient: Load,
@@ -53,7 +53,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// `sent`: the highest sequence that earlier streams of the session have sent.
+    /// Creates an empty ledger. `sent` is the highest sequence number that the session's earlier streams have sent.
     pub fn new(sent: u64, budget: Arc<RetainedBudget>) -> Self {
         Ledger {
             frames: VecDeque::new(),
@@ -65,8 +65,8 @@ impl Ledger {
         }
     }
 
-    /// Keeps a frame that is about to be sent. Sequences that do not rise are the host's to refuse: they are not kept,
-    /// and false is returned.
+    /// Stores a frame that is about to be sent. Returns false without storing it if its sequence number does not
+    /// increase; the host rejects such a frame.
     pub fn keep(&mut self, sequence: u64, class: FrameClass, frame: Bytes) -> bool {
         if self.frames.back().is_some_and(|last| sequence <= last.sequence) {
             return false;
@@ -80,8 +80,8 @@ impl Ledger {
         true
     }
 
-    /// Sends one more frame behind an unanswered one whenever that is sent again: its ending, which has no sequence and
-    /// so no place of its own.
+    /// Appends `ending`, such as an Unsubscribe, to an unanswered frame, so that both are resent together. `ending` has
+    /// no sequence number and therefore no entry of its own.
     pub fn append(&mut self, sequence: u64, ending: &Bytes) {
         let Some(position) = self.position(sequence) else { return };
         let entry = &mut self.frames[position];
@@ -92,8 +92,8 @@ impl Ledger {
         self.load(class).bytes += ending.len();
     }
 
-    /// Notes a reply and gives up the frame that it answers. None when the frame was answered before or never asked:
-    /// then the reply is not the client's.
+    /// Records a reply, and removes and returns the frame that it answers. Returns `None` if that frame was already
+    /// answered or never sent.
     pub fn answer(&mut self, sequence: u64) -> Option<Bytes> {
         let position = self.position(sequence)?;
         let entry = &mut self.frames[position];
@@ -108,7 +108,7 @@ impl Ledger {
             self.frames.pop_front();
             self.answered -= 1;
         }
-        // A receive may wait for a minute while everything behind it is answered.
+        // A receive may wait for a minute while all later frames are answered, so remove the answered entries.
         if self.answered > MAX_ANSWERED && self.answered > self.frames.len() / 2 {
             self.frames.retain(|entry| entry.frame.is_some());
             self.answered = 0;
@@ -116,8 +116,8 @@ impl Ledger {
         Some(frame)
     }
 
-    /// Whether the client may be read. A session that keeps nothing may always, or the gateway's budget could hold it
-    /// for ever.
+    /// True if more frames may be read from the client. Always true for an empty ledger, so that other sessions cannot
+    /// block this one forever by exhausting the shared budget.
     pub fn has_room(&self) -> bool {
         let fits = |load: Load| load.frames < FRAMES_LIMIT && load.bytes < BYTES_LIMIT;
         fits(self.durable) && fits(self.transient) && (self.frames.is_empty() || self.budget.has_room())
@@ -128,7 +128,7 @@ impl Ledger {
         self.frames.is_empty()
     }
 
-    /// Whether a durable frame is unanswered.
+    /// True if any durable frame is unanswered.
     pub fn has_durable(&self) -> bool {
         self.durable.frames > 0
     }
@@ -143,7 +143,7 @@ impl Ledger {
         self.frames.iter().filter_map(|entry| entry.frame.as_ref())
     }
 
-    /// Clients number frames without gaps, so the first guess is nearly always right.
+    /// Finds the entry for `sequence`. Clients number frames consecutively, so the direct index is nearly always right.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.frames.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

@@ -1,10 +1,11 @@
-//! Moves frames between a client and the host its session is attached to, until one of them ends it.
+//! Forwards frames between a client and its session's host until either side ends the stream.
 //!
-//! Neither direction waits for the other, or a client that sends without reading could hang both. A side is read only
-//! while the other has room: not reading is the back pressure, all the way to the sender. A run of frames that arrived
-//! together is looked through and sent on together, without a task or a lock for each; the one copy is the ledger's. A
-//! frame of events is one look, whatever it holds.
-//! Budget: 4 µs of CPU a frame, there and back. Measured: 1.2 µs, 128-byte sends of 4 sessions with 256 in flight.
+//! The two directions are independent; otherwise a client that sends without reading could deadlock both. For
+//! backpressure, each side is read only while the other side has buffer space. Frames that arrive together are
+//! inspected and forwarded together, without a task or lock per frame. Only the ledger copies frames. A frame of events
+//! is inspected once, however many events it holds.
+//!
+//! Budget: 4 µs of CPU per frame, round trip. Measured: 1.2 µs, for 128-byte sends on 4 sessions with 256 in flight.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -31,13 +32,14 @@ use crate::wire::{self, Part, Read};
 /// Resent frames are written in parts of about this many bytes.
 const RESEND_PART_BYTES: usize = 32 << 10;
 
-/// Parts that may wait for the client before it is not read any more. Only the gateway's own refusals can be so many.
+/// Maximum number of parts queued for the client before the gateway stops reading from it. Only the gateway's own
+/// rejections can reach this limit.
 const MAX_UNSENT_PARTS: usize = 4_096;
 
-/// Why relaying stopped.
+/// The reason why relaying stopped.
 pub enum Stopped {
     End(End),
-    /// The host is lost; the session is not.
+    /// The host stream failed, and the session must reattach.
     Lost(Lost),
 }
 
@@ -45,19 +47,22 @@ pub struct Relay<'a> {
     client: &'a mut Client,
     session: &'a mut Session,
     host: Attached,
-    /// Not yet given to the host's stream. While it holds anything the client is not read.
+    /// Data queued for the host. The client is not read while this queue is non-empty.
     to_host: VecDeque<Bytes>,
-    /// Told to the client behind the host's Welcome: what ended with the host before.
+    /// Status frames for subscriptions and participants that ended with the previous host. Sent to the client after
+    /// Welcome.
     ended: Vec<Bytes>,
-    /// Not yet given to the client's stream. While it holds anything the host is not read.
+    /// Data queued for the client. The host is not read while this queue is non-empty.
     to_client: VecDeque<Bytes>,
-    /// The host is to be left: it asked for it, or leads no more.
+    /// Set when the session must leave this host, because the host sent GoAway or is no longer the leader.
     leave: Option<Failed>,
 }
 
 impl<'a> Relay<'a> {
-    /// What stands goes first: the participant, the subscriptions. Then the frames that earlier streams left unanswered,
-    /// so that their replies come behind the events before them; then the frames that the client sent behind its Hello.
+    /// Creates a relay and queues the frames for the new host, in this order:
+    /// 1. the active participant and subscriptions;
+    /// 2. the unanswered frames, so that their replies follow the earlier events;
+    /// 3. the frames that the client sent after its Hello.
     pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
         let resumed = session.standing.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
@@ -66,7 +71,7 @@ impl<'a> Relay<'a> {
         Relay { client, session, host, to_host, ended, to_client: VecDeque::new(), leave: None }
     }
 
-    /// Relays until one of them ends it, or until another host is known to lead the shard.
+    /// Relays until either side ends the stream, or until another host is known to lead the shard.
     pub async fn run(mut self, router: &Router, shard: ShardId) -> Stopped {
         match self.relay(router, shard).await {
             Ok(never) => match never {},
@@ -112,7 +117,7 @@ impl<'a> Relay<'a> {
         }
     }
 
-    /// Gives the host what is next: bytes, or behind all of them that the client will send no more.
+    /// Sends the next queued data to the host, or the half-close if the queue is empty.
     fn write_host(&mut self, permit: Option<mpsc::Permit<'_, Part>>) {
         match (permit, self.to_host.pop_front()) {
             (Some(permit), Some(bytes)) => permit.send(Part::Data(bytes)),
@@ -120,7 +125,7 @@ impl<'a> Relay<'a> {
                 permit.send(Part::End);
                 self.host.to_host = None;
             }
-            // The host's stream takes no more; why, its other half will say.
+            // The host no longer accepts data. The response stream will report the reason.
             (None, _) => {
                 self.to_host.clear();
                 self.host.to_host = None;
@@ -139,7 +144,8 @@ impl<'a> Relay<'a> {
                 Some(status) if status.code() == Code::Ok && !self.client.open => {
                     Err(Stopped::End(End::Status(status)))
                 }
-                // Nobody asked the host to end: it broke off, and the session goes on elsewhere.
+                // The host ended the stream although the client is still open. Treat this as a lost connection and
+                // reattach.
                 Some(status) if status.code() == Code::Ok => Err(self.lost(Failed::cut())),
                 status => Err(self.lost(Failed::ended(status))),
             },
@@ -150,7 +156,7 @@ impl<'a> Relay<'a> {
         Stopped::Lost(Lost { host: self.host.host.clone(), failed })
     }
 
-    /// Looks through what the client sent, keeps what wants a reply, and queues it all for the host.
+    /// Stores the client frames that expect a reply in the ledger, and queues the frames for the host.
     fn take_from_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_in.add(run.messages().count() as u64);
         let run = if self.session.levels.is_upgrading() { self.refuse_unavailable(run) } else { run };
@@ -190,7 +196,7 @@ impl<'a> Relay<'a> {
         })
     }
 
-    /// Looks through what the host sent and queues it for the client, without what the client has had or must not see.
+    /// Queues the host's frames for the client, except duplicate replies and GoAway.
     fn take_from_host(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_out.add(run.messages().count() as u64);
         let mut withheld = Vec::new();
@@ -215,7 +221,7 @@ impl<'a> Relay<'a> {
         Ok(())
     }
 
-    /// Takes note of one frame of the host; says whether the client is to have it.
+    /// Updates the session state for one host frame. Returns true if the frame must be forwarded to the client.
     fn passes(&mut self, envelope: &ServerEnvelope<'_>) -> Result<bool, Stopped> {
         if envelope.reply_to > 0 {
             let Some(frame) = self.session.ledger.answer(envelope.reply_to) else { return Ok(!self.session.repeated) };
@@ -227,13 +233,13 @@ impl<'a> Relay<'a> {
                 self.session.standing.subscription_ended(envelope.subscription);
                 Ok(true)
             }
-            // With neither: the participant was not attached again.
+            // A status without `reply_to` or `subscription` means that reattaching the participant failed.
             Some(Body { field: body::STATUS, .. }) => {
                 self.session.standing.participant_ended();
                 Ok(true)
             }
-            // Nothing can keep it from the client but the end of the session: the host is not left and not read
-            // before the client's stream has it.
+            // The revision can be recorded now: the relay neither reads nor leaves the host until the client's stream
+            // has this frame.
             _ if envelope.subscription > 0 && envelope.revision > 0 => {
                 self.session.standing.reached(envelope.subscription, envelope.revision);
                 Ok(true)
@@ -253,7 +259,7 @@ impl<'a> Relay<'a> {
     }
 }
 
-/// The host's farewell, as if it had ended the stream itself.
+/// Converts a host's GoAway into the failure of a stream that the host ended with DRAINING.
 fn gone_away(message: &[u8]) -> Failed {
     let status = Status::from(ApiError::draining());
     let wait = GoAway::decode(message).ok().and_then(|farewell| farewell.reconnect_after);

@@ -1,13 +1,15 @@
-//! The client frames that stay in force after their reply: subscriptions, and the session's participant.
+//! Tracks the client requests that stay active after their reply: subscriptions and the session's participant.
 //!
-//! A host keeps neither beyond the stream, so a new leader is told again: each subscription with the last revision that
-//! its events carried. Invariants: what the client ended is never begun again, so a frame stands only if it succeeded
-//! and no ending was sent behind it; a revision counts only once its frame is certain to reach the client, so no event
-//! is passed over. A session that the client resumes at another gateway begins here with nothing: the client subscribes
-//! again itself, with sequence 0 as a gateway does.
+//! A host forgets both when the stream ends, so the gateway resends them to the new leader, each subscription with the
+//! last revision that it delivered. Invariants:
+//! - A request that the client ended is never restarted. It is active only if it succeeded and no later frame ended it.
+//! - A revision is recorded only when its frame is certain to reach the client, so no event is skipped.
 //!
-//! What finds no place in the budget is remembered without its bytes; its client is told that it ended when the host
-//! is lost, and may begin it again.
+//! A session that is resumed at another gateway starts empty. The client then resubscribes with sequence 0, as a
+//! gateway does.
+//!
+//! A request that does not fit in the memory budget is tracked without its bytes. On a host failure, the client is
+//! notified that the request ended, and can restart it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,21 +29,23 @@ use prost::{Message, encoding};
 use crate::frames::{framed, prefixed};
 use crate::retained::RetainedBudget;
 
-/// Most bytes of standing frames of one session. A subscription is a name and perhaps a state vector, so this is room
-/// for all that a session may have, unless it means ill.
+/// Maximum total size of one session's active requests. A subscription is a name and an optional state vector, so only
+/// an abusive session reaches this limit.
 const BYTES_LIMIT: usize = 1 << 20;
-/// How long a client waits before it begins again what could not be kept.
+/// Retry delay suggested to a client whose request did not fit in the budget.
 const BEGIN_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// `ClientFrame.subscription`.
+/// Field number of `ClientFrame.subscription`.
 const SUBSCRIPTION: u32 = 3;
 const READ_BEFORE: &str = "the frame was read when it was sent";
 
 #[derive(Debug)]
 pub struct Standing {
-    /// By sequence: requests that stand if they succeed. Each is in the ledger too, which bounds them.
+    /// Unanswered requests that become active if they succeed, by sequence number. The ledger's limits bound their
+    /// number.
     asked: BTreeMap<u64, Asked>,
-    /// By the client's number; at most [`MAX_SUBSCRIPTIONS`], because a host refuses more.
+    /// Active subscriptions by their client-assigned number. At most [`MAX_SUBSCRIPTIONS`], because a host rejects
+    /// more.
     subscriptions: BTreeMap<u64, Subscription>,
     participant: Option<Kept>,
     bytes: usize,
@@ -57,36 +61,37 @@ enum Subject {
 #[derive(Debug, Clone, Copy)]
 struct Asked {
     subject: Subject,
-    /// What the client gave a subscription before it was answered.
+    /// Flow-control credit that the client granted before the subscription was answered.
     credit: u32,
 }
 
 #[derive(Debug)]
 struct Subscription {
     frame: Kept,
-    /// The last one that its events carried; 0 before that.
+    /// The last revision delivered for this subscription, or 0 if none.
     revision: u64,
 }
 
-/// A client frame with sequence 0 and without its gRPC prefix, in a buffer of its own.
+/// A retained copy of a client frame, with sequence 0 and without its gRPC prefix.
 #[derive(Debug)]
 enum Kept {
     Frame(Bytes),
-    /// There was no room for it.
+    /// The frame did not fit in the budget.
     Forgotten,
 }
 
-/// What a change of hosts brings with it.
+/// The frames to send after a change of host, each with its gRPC prefix.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resumed {
-    /// For the new host before the unanswered frames, since one of them may change the participant or need it. Framed.
+    /// The frame that reattaches the participant. Sent before the unanswered frames, which may change or need the
+    /// participant.
     pub participant: Option<Bytes>,
-    /// For the new host behind that, by number, and before the unanswered frames: the reply to one of them tells the
-    /// client that it has had every event before it. One that is unanswered itself is not among these. Framed.
+    /// Frames that restart the confirmed subscriptions, ordered by number. Sent after the participant and before the
+    /// unanswered frames, because a reply implies that the client has received all earlier events.
     pub subscriptions: Vec<Bytes>,
-    /// For the new host behind the unanswered frames: credit for subscriptions among these. Framed.
+    /// Credit frames for subscriptions that are still unanswered. Sent after the unanswered frames.
     pub credit: Vec<Bytes>,
-    /// For the client: what ended, because it could not be kept. Framed.
+    /// Status frames for the client, one for each request that ended because it did not fit in the budget.
     pub ended: Vec<Bytes>,
 }
 
@@ -95,13 +100,13 @@ impl Standing {
         Standing { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
     }
 
-    /// Notes a frame that is about to be sent. `owed`: its reply is awaited. Returns the unanswered frame that this one
-    /// ends, if it must be sent again behind that one.
+    /// Records a frame that is about to be sent. `owed` is true if the frame expects a reply. If this frame ends an
+    /// unanswered request and must be resent after it, returns that request's sequence number.
     pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, owed: bool, frame: &[u8]) -> Option<u64> {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
-            // Already now and not at the reply, which may be lost with the host.
+            // Record the effect now, because the reply may be lost in a host failure.
             body::CREDIT => {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
@@ -114,15 +119,15 @@ impl Standing {
             (true, sequence) => {
                 self.asked.insert(sequence, Asked { subject, credit: 0 });
             }
-            // A client takes up what it had at another gateway: it stands unless the host says otherwise.
+            // The client restores a request from another gateway. The request is active unless the host rejects it.
             (false, 0) => self.begin(subject, frame),
-            // The host refuses it for its sequence.
+            // The host will reject this frame because of its sequence number.
             (false, _) => {}
         }
         None
     }
 
-    /// Remembers credit for the next host. What is no credit is the host's to refuse.
+    /// Records granted credit for the next host. Ignores a malformed credit message, which the host rejects.
     fn credit(&mut self, number: u64, credit: &[u8]) {
         let Some(Subscription { frame, .. }) = self.subscriptions.get_mut(&number) else {
             let mut newest = self.asked.values_mut().rev();
@@ -143,7 +148,7 @@ impl Standing {
         }
     }
 
-    /// Notes the reply to this frame.
+    /// Records the reply to `frame`, and activates the request if it succeeded.
     pub fn answered(&mut self, sequence: u64, reply: Option<Body<'_>>, frame: &[u8]) {
         // Nearly all replies are to other frames.
         if self.asked.is_empty() {
@@ -170,13 +175,14 @@ impl Standing {
                 let frame = self.keep(frame);
                 self.subscriptions.insert(number, Subscription { frame, revision: 0 });
             }
-            // A host refuses more.
+            // The host rejects subscriptions beyond `MAX_SUBSCRIPTIONS`.
             Subject::Subscription(_) => {}
             Subject::Participant => self.participant = Some(self.keep(frame)),
         }
     }
 
-    /// Ends what stands and what was asked for. Returns the newest of the latter.
+    /// Ends the active request and all unanswered requests for a subject. Returns the sequence number of the newest
+    /// unanswered request.
     fn ending(&mut self, ended: Subject) -> Option<u64> {
         self.end(ended);
         let mut newest = self.asked.iter().rev();
@@ -192,7 +198,7 @@ impl Standing {
         }
     }
 
-    /// Events of a subscription up to this revision go to the client.
+    /// Records that the subscription's events up to `revision` are being forwarded to the client.
     pub fn reached(&mut self, number: u64, revision: u64) {
         if let Some(subscription) = self.subscriptions.get_mut(&number) {
             subscription.revision = revision;
@@ -211,7 +217,7 @@ impl Standing {
         }
     }
 
-    /// Begins again at a new host.
+    /// Returns the frames that restore the active requests on a new host.
     pub fn resume(&mut self) -> Resumed {
         let mut resumed = Resumed::default();
         match &self.participant {
@@ -254,7 +260,7 @@ impl Standing {
 }
 
 impl Asked {
-    /// The frame that gives the credit, framed; none if there is none.
+    /// Returns the prefixed frame that grants the accumulated credit, or `None` if the credit is zero.
     fn credit_frame(&self) -> Option<Bytes> {
         let Subject::Subscription(subscription) = self.subject else { return None };
         let body = Some(client_frame::Body::Credit(Credit { events: self.credit }));
@@ -269,12 +275,12 @@ impl Drop for Standing {
     }
 }
 
-/// A `Subscribe` frame, to go on after this revision. A document of which something came was there: it may have been
-/// deleted while its host was lost, and is not to be made again.
+/// Rewrites a `Subscribe` frame to resume after `revision`. For a document that has already delivered events, also
+/// disables creation, so that a document deleted during the failover is not recreated.
 fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     let envelope = ClientEnvelope::peek(frame)?;
     let request = envelope.subscribe().unwrap_or_default();
-    // What is no request is the host's to refuse.
+    // Ignore a malformed request here; the host rejects it.
     let resource = peek_field_1(request).unwrap_or_default();
     let is_document = resource.is_some_and(|resource| resource.contains("/documents/"));
     if revision == 0 || !is_document {
@@ -287,7 +293,7 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// Tells the client that a subscription (0: its participant) ended with the host.
+/// Builds the status frame that reports a subscription (0 for the participant) as ended by the host failure.
 fn ended(subscription: u64) -> Bytes {
     let why = "the gateway keeps too much to go on with this at another host: begin it again";
     let status = ApiError::new(ErrorReason::Overloaded, why).retry_after(BEGIN_AGAIN_AFTER);
@@ -404,7 +410,7 @@ mod tests {
         send(&mut standing, 4, 0, Asked::DetachParticipant(DetachParticipantRequest::default()));
         standing.answered(3, ATTACHED, &attached);
         assert!(resumed(&mut standing).is_empty());
-        // And begun once more under the same number.
+        // Subscribe again with the same subscription number.
         begin(&mut standing, 5, 1, subscribe("one", 0));
         assert_eq!(unsubscribe(&mut standing, 1), None, "it was answered");
         let begun = send(&mut standing, 6, 1, subscribe("one", 0));
@@ -435,7 +441,8 @@ mod tests {
         send(&mut standing, 0, 2, credit(9));
         assert_eq!(budget.used_bytes(), kept);
         assert_eq!(resumed(&mut standing), [unnumbered(1, with(25))]);
-        // What was given before the answer is given behind the question, and stands with it once it is answered.
+        // Credit granted before the reply is resent after the Subscribe frame, and is merged into it once the reply
+        // arrives.
         let asked = send(&mut standing, 2, 2, with(0));
         send(&mut standing, 0, 2, credit(3));
         send(&mut standing, 0, 2, credit(4));

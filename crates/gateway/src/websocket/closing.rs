@@ -1,8 +1,8 @@
 //! Closes sockets without causing reconnect storms.
 //!
-//! y-websocket before 3.1 and Hocuspocus 2 reconnect at once after a close, whatever its code, up to ten times a second,
-//! for as long as the page is open. An editor that is refused is therefore told the reason at once, but its socket stays
-//! open until it has reached a minimum age. A socket that is older closes at once.
+//! y-websocket before 3.1 and Hocuspocus 2 reconnect immediately after any close, up to ten times a second, for as long
+//! as the page is open. A rejected editor therefore gets the reason at once, but its socket stays open until it reaches
+//! a minimum age. An older socket is closed immediately.
 
 use conclave_y_protocols::Close;
 
@@ -12,7 +12,7 @@ use crate::core::Core;
 /// Sends the last message and closes the socket, once it is [`min_socket_age`](crate::GatewayOptions::min_socket_age) old.
 pub async fn close(core: &Core, mut socket: Socket, last: Option<Vec<u8>>, close: Close) {
     tracing::debug!(code = close.code, reason = %close.reason, "editor closed");
-    // The process is about to end; the editor finds another gateway.
+    // On shutdown, close at once so that the editor reconnects to another gateway.
     if close.code != Close::RESTART {
         tokio::select! {
             stayed = socket.linger(last, core.options.min_socket_age) => if let Err(Gone) = stayed { return },

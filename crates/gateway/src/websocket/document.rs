@@ -1,4 +1,4 @@
-//! One document that an editor has open: between the editor's end of a socket and its session.
+//! Serves one open document by relaying between the editor's socket and the document's session.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -16,17 +16,17 @@ use super::link::Link;
 use super::socket::{Gone, Heard, PING_INTERVAL};
 use super::{Admitted, Desk};
 
-/// The editor's end: a socket, or a document's share of one.
+/// The connection to an editor: a whole socket, or one document's channel on a shared socket.
 pub trait Editing {
-    /// The next message. May be dropped at any time without losing one.
+    /// Reads the next message. Cancel-safe: dropping the future loses no message.
     fn read(&mut self) -> impl Future<Output = Heard> + Send;
     fn write(&mut self, messages: Vec<Vec<u8>>) -> impl Future<Output = Result<(), Gone>> + Send;
     fn ping(&mut self) -> impl Future<Output = Result<(), Gone>> + Send;
-    /// Reads what [`read`](Self::read) returned.
+    /// Parses the bytes that [`read`](Self::read) returned.
     fn message(bytes: &[u8]) -> Result<Message<'_>, MessageError>;
 }
 
-/// Serves the document to its end. Returns why it is closed; none when the editor has gone.
+/// Serves the document until it is closed. Returns the close reason, or `None` if the editor disconnected.
 pub async fn serve<E: Editing>(
     desk: &Desk,
     admitted: Admitted,
@@ -44,14 +44,14 @@ pub async fn serve<E: Editing>(
     served.err()
 }
 
-/// Until the editor goes; an error says why it is to.
+/// Relays messages until the editor disconnects. An error is the reason for closing the document.
 async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, end: &mut E) -> Result<(), Close> {
     let mut out = Outputs::default();
     let mut editor = Editor::open(options, &mut out);
     let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_there = true;
-    // A message that is too large for one push, and its place in the line of those.
+    // A message too large for one push waits in `large` until `turns` yields a permit to process it.
     let mut large = None;
     let mut turns = PollSemaphore::new(desk.core.large_messages.clone());
     loop {
@@ -72,7 +72,7 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
         tokio::select! {
             heard = end.read(), if large.is_none() && editor.is_ready() && !link.is_full() => {
                 let mut next = Some(heard);
-                // What has come by now goes on together.
+                // Drain all messages that have already arrived, so that they are forwarded as one batch.
                 while let Some(heard) = next.take() {
                     match heard {
                         Heard::Message(bytes) if bytes.len() > UPDATE_PART_BYTES => large = Some(bytes),
@@ -97,7 +97,7 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
                         }
                     }
                 }
-                // What the session announced says more than its end.
+                // The session has ended, so close the document with the session's status.
                 Err(status) => out.close = Some(Close::of(status.code(), status.message())),
             },
             _ = ping.tick() => {
@@ -113,7 +113,7 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
     }
 }
 
-/// How a message is read.
+/// A function that parses an editor's message.
 type Read = fn(&[u8]) -> Result<Message<'_>, MessageError>;
 
 fn hear(read: Read, editor: &mut Editor, bytes: &Bytes, out: &mut Outputs) {
@@ -123,14 +123,15 @@ fn hear(read: Read, editor: &mut Editor, bytes: &Bytes, out: &mut Outputs) {
     }
 }
 
-/// The large message, once those before it are done. May be dropped at any time: it keeps its place.
+/// Waits for a permit to process the large message, then returns both. Cancel-safe: the queue position is kept.
 async fn its_turn(large: &mut Option<Bytes>, turns: &mut PollSemaphore) -> Option<(Bytes, OwnedSemaphorePermit)> {
     large.as_ref()?;
     let turn = poll_fn(|context| turns.poll_acquire(context)).await?;
     Some((large.take()?, turn))
 }
 
-/// Waits for an editor that may read slowly. If its turn comes meanwhile, the next in the line has it.
+/// Waits for a write to a possibly slow editor. A large-message permit granted meanwhile is released to the next
+/// waiter.
 async fn while_others_go_on<T>(writing: impl Future<Output = T>, in_line: bool, turns: &mut PollSemaphore) -> T {
     let mut writing = pin!(writing);
     tokio::select! {
@@ -141,8 +142,8 @@ async fn while_others_go_on<T>(writing: impl Future<Output = T>, in_line: bool, 
     writing.await
 }
 
-/// What is too large for one push is cut into several, which may take seconds and hundreds of megabytes of a hostile
-/// message: away from what serves the others, and one after the other.
+/// Processes a large message on a blocking thread while holding the permit. Splitting a malicious message can take
+/// seconds and hundreds of megabytes, so only one is processed at a time.
 async fn hear_apart(
     turn: OwnedSemaphorePermit,
     read: Read,
@@ -152,7 +153,7 @@ async fn hear_apart(
 ) -> Result<(Editor, Outputs), Close> {
     let hearing = tokio::task::spawn_blocking(move || {
         hear(read, &mut editor, &bytes, &mut out);
-        // An update waits for others that come with it, and is cut only here.
+        // `hear` only buffers the update for batching. `settle` splits it, so it must run on this thread too.
         editor.settle(&mut out);
         drop(turn);
         (editor, out)
@@ -160,8 +161,8 @@ async fn hear_apart(
     hearing.await.map_err(|_| Close::new(Close::INTERNAL, "a large message could not be taken"))
 }
 
-/// A document that is too large for one message is cut into several, which may take a tenth of a second: away from what
-/// serves the others. Nobody waits for a turn, since what a room holds is not hostile.
+/// Splits a document that is too large for one message on a blocking thread, which may take a tenth of a second. No
+/// permit is needed, because stored documents are already validated.
 async fn settle_apart(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);
@@ -187,7 +188,7 @@ pub mod tests {
     use crate::testing::ManualClock;
     use crate::websocket::socket::Socket;
 
-    /// An editor with one large message, which nobody can read without harm.
+    /// A fake editor that sends one large message, and whose parser panics.
     struct Page(Option<Bytes>);
 
     impl Editing for Page {
@@ -211,7 +212,7 @@ pub mod tests {
         }
     }
 
-    /// A gateway that knows no keys and no hosts.
+    /// Returns the context of a gateway that has no keys and no hosts.
     pub fn desk() -> Desk {
         let clock = Arc::new(ManualClock::default());
         let (_, table) = watch::channel(None);
@@ -219,7 +220,7 @@ pub mod tests {
         Desk { core, authority: Arc::new(Authority::new(table, clock, None)), headers: http::HeaderMap::new() }
     }
 
-    /// The code with which the editor's document is closed. Its gateway knows no hosts.
+    /// Serves the fake editor on a gateway without hosts, and returns the close code.
     async fn served(desk: &Desk) -> Option<u16> {
         let claims = Claims {
             project: "demo".parse().unwrap(),

@@ -1,4 +1,4 @@
-//! From an HTTP request to the promise of a WebSocket (RFC 6455, section 4.2).
+//! Implements the server side of the WebSocket opening handshake (RFC 6455, section 4.2).
 
 use http::header::{
     CONNECTION, HeaderMap, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION,
@@ -9,11 +9,12 @@ use percent_encoding::percent_decode_str;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tonic::body::Body;
 
-/// What a client may offer as a sub-protocol: our own, and its token behind this, to keep it out of the address.
+/// WebSocket subprotocols that a client may offer: `conclave`, and `bearer.<token>`, which keeps the token out of the
+/// URL.
 const OUR_PROTOCOL: &str = "conclave";
 const TOKEN_PROTOCOL: &str = "bearer.";
 
-/// Which of the two kinds of editors an address is for, and the rest of its path.
+/// The editor protocol that a URL selects, with the rest of the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol<'a> {
     YWebsocket(&'a str),
@@ -25,7 +26,7 @@ pub fn protocol(path: &str) -> Option<Protocol<'_>> {
     y_websocket.or_else(|| path.strip_prefix("/hocuspocus/").map(Protocol::Hocuspocus))
 }
 
-/// What an address asks for. Names are decoded and not checked.
+/// The parameters of a WebSocket URL. Names are percent-decoded but not validated.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Address {
     YWebsocket(Asked),
@@ -36,12 +37,12 @@ pub enum Address {
 pub struct Asked {
     pub room: String,
     pub document: String,
-    /// Empty if there is none.
+    /// The participant's token, or an empty string if none was sent.
     pub token: String,
     pub create: Option<bool>,
 }
 
-/// Why there will be no WebSocket.
+/// The reason why a WebSocket handshake was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Refused {
     pub status: StatusCode,
@@ -53,7 +54,7 @@ impl Refused {
         Refused { status: StatusCode::BAD_REQUEST, text }
     }
 
-    /// With what the client would have to speak.
+    /// Builds the error response, with headers that name the supported protocol and version.
     pub fn into_response(self) -> Response<Body> {
         let text = bytes::Bytes::from_static(self.text.as_bytes());
         let mut response = Response::new(Body::new(http_body_util::Full::new(text)));
@@ -64,7 +65,7 @@ impl Refused {
     }
 }
 
-/// The answer that upgrades the connection, and what was asked for.
+/// Validates the handshake. Returns the upgrade response and the parameters of the URL.
 pub fn answer(head: &request::Parts) -> Result<(Response<Body>, Address), Refused> {
     if head.method != Method::GET || !holds(&head.headers, UPGRADE, "websocket") {
         return Err(Refused { status: StatusCode::UPGRADE_REQUIRED, text: "this address is for WebSockets" });
@@ -114,7 +115,7 @@ fn read(uri: &Uri, headers: &HeaderMap, offered: &[&str]) -> Option<Address> {
     }
 }
 
-/// Whether a header of lists names this, whatever its case.
+/// True if the comma-separated header `name` contains `wanted`, ignoring case.
 fn holds(headers: &HeaderMap, name: http::HeaderName, wanted: &str) -> bool {
     values(headers, name).any(|value| value.eq_ignore_ascii_case(wanted))
 }

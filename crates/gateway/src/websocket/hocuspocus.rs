@@ -1,4 +1,4 @@
-//! Hocuspocus: a socket carries documents by name, each opened with a token of its own.
+//! Serves the Hocuspocus protocol: one socket carries several named documents, each opened with its own token.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,18 +17,20 @@ use super::socket::{Gone, Heard, PING_INTERVAL, Socket};
 use super::{Admitted, Desk};
 use crate::auth::Caller;
 
-/// Most documents of one socket.
+/// Maximum number of open documents per socket.
 const MAX_DOCUMENTS: usize = 256;
-/// Most bytes, of at most as many documents, that are kept of what was said behind tokens that were refused.
+/// Maximum total size of the sync step 1 messages kept for documents whose token was rejected. At most `MAX_DOCUMENTS`
+/// are kept.
 const MAX_UNOPENED_BYTES: usize = 64 << 10;
-/// Messages of a document that wait for its session, and their bytes; one that is larger waits alone.
+/// Limits on the count and bytes of messages queued for one document. A larger message takes the whole queue.
 const WAITING_IN: usize = 256;
 const WAITING_IN_BYTES: usize = 256 << 10;
-/// Messages of a socket that are too large for one push, waiting or being read: each takes a multiple of its size.
+/// Maximum number of messages per socket, queued or in progress, that are too large for one push. Each needs a multiple
+/// of its size in memory.
 const LARGE_MESSAGES: usize = 1;
-/// Messages of all documents that wait for the socket.
+/// Capacity of the queue of outgoing messages that all documents of a socket share.
 const WAITING_OUT: usize = 64;
-/// What follows the document's name, and this, tells apart two editors of one page.
+/// Ends the document name. The suffix after it distinguishes two editors on one page.
 const NAME_END: char = '\0';
 
 pub async fn serve(desk: Arc<Desk>, room: &str, socket: Socket) {
@@ -51,30 +53,30 @@ pub async fn serve(desk: Arc<Desk>, room: &str, socket: Socket) {
     serving.run().await;
 }
 
-/// What a document's task leaves behind.
+/// The result of a document's task: its dialect and its close reason, if any.
 type Left = (Dialect, Option<Close>);
 
 struct Serving<'a> {
     desk: Arc<Desk>,
     room: &'a str,
     socket: Socket,
-    /// By the name that the editor says.
+    /// Open documents, keyed by the name that the editor sends.
     documents: HashMap<String, Document>,
-    /// What an editor said that it has, behind a token that was refused: it does not say it again behind a better one.
-    /// Empty until it says so.
+    /// The sync step 1 message of each document whose token was rejected, or empty until it arrives. The editor does
+    /// not resend this message after a valid token.
     unopened: HashMap<String, Bytes>,
-    /// A message whose document has no room for it. While it waits nothing more is heard, but documents go on talking:
-    /// one that could not would never make room.
+    /// A message waiting for space in its document's queue. Reading from the socket pauses meanwhile, but writing
+    /// continues; otherwise the document could never drain its queue.
     held: Option<(Inbox, Bytes)>,
     names: HashMap<Id, String>,
     tasks: JoinSet<Left>,
-    /// Places of large messages.
+    /// Permits for large messages.
     large: Arc<Semaphore>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
     from_documents: mpsc::Receiver<Vec<Vec<u8>>>,
-    /// As the newest token says.
+    /// The provider release, according to the newest token message.
     provider: Provider,
-    /// A token was good.
+    /// True once any token on this socket was accepted.
     begun: bool,
 }
 
@@ -82,7 +84,7 @@ impl Serving<'_> {
     async fn run(mut self) {
         let turned = self.turn().await;
         let Serving { desk, socket, documents, held, mut tasks, from_documents, provider, .. } = self;
-        // Each document's session ends in order when its channel does.
+        // Dropping the channels makes each document's session end cleanly.
         drop((documents, held, from_documents));
         let leaving = async { while tasks.join_next().await.is_some() {} };
         let closing = async {
@@ -93,7 +95,7 @@ impl Serving<'_> {
         tokio::join!(leaving, closing);
     }
 
-    /// Until the socket ends; with why it is to be closed, if it is ours to say.
+    /// Runs until the socket ends. The error holds the close reason if the gateway must close the socket.
     async fn turn(&mut self) -> Result<(), Option<Close>> {
         let silent_until = Instant::now() + self.desk.core.options.first_token_within;
         let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
@@ -110,14 +112,15 @@ impl Serving<'_> {
                     held.into_iter().zip(room).for_each(|((inbox, bytes), room)| inbox.put(bytes, room));
                 }
                 Some(mut messages) = self.from_documents.recv() => {
-                    // One write for what all documents have to say by now.
+                    // Batch all queued messages into one write.
                     while let Ok(more) = self.from_documents.try_recv() {
                         messages.extend(more);
                     }
                     self.write(messages).await?;
                 }
                 Some(left) = self.tasks.join_next_with_id() => {
-                    // Of a task that panicked the editor does not know; it comes back with all that was not taken.
+                    // A document's task panicked. Close the socket, so that the editor reconnects and resends its
+                    // unsaved changes.
                     let (id, left) = left.map_err(|_| Some(Close::new(Close::INTERNAL, "a document has failed")))?;
                     self.leave(id, left).await?;
                 }
@@ -160,19 +163,19 @@ impl Serving<'_> {
                 let is_without_token = self.provider == Provider::Unversioned && !self.unopened.contains_key(name);
                 self.keep_unopened(name, &bytes);
                 if is_without_token {
-                    // Provider 2 sends no token if its page has none, and would wait for ever.
+                    // Provider version 2 sends no token message if it has no token, and would wait forever.
                     let dialect = Dialect::Hocuspocus { name: name.to_owned() };
                     return self.write(vec![dialect.denied("the token is missing")]).await;
                 }
                 Ok(())
             }
-            // Whatever else follows a token that was refused.
+            // Ignore other messages for a document that is not open, such as after a rejected token.
             (None, _) => Ok(()),
         }
     }
 
-    /// The first token opens the document. A newer one takes the place of the one before; if it allows something else, the
-    /// editor has to open everything again, which it does when the socket is closed.
+    /// Handles a token message. The first token opens the document, and later tokens renew it. A token with different
+    /// claims closes the socket, which makes the editor reopen all its documents.
     async fn take_token(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
@@ -199,7 +202,7 @@ impl Serving<'_> {
                 }
                 self.write(vec![dialect.denied(&close.reason)]).await
             }
-            // The one before is still good, and applications take a denial for the end.
+            // Ignore an invalid renewal: the previous token is still valid, and applications treat a denial as final.
             (Err(_), Some(_)) => Ok(()),
         }
     }
@@ -227,17 +230,18 @@ impl Serving<'_> {
         self.documents.insert(name.to_owned(), Document { inbox, caller, newer: None });
     }
 
-    /// A document has ended. What will not come back by itself takes the socket with it, so that the editor does.
+    /// Handles the end of a document's task. For a retryable error, closes the whole socket so that the editor
+    /// reconnects.
     async fn leave(&mut self, id: Id, (dialect, close): Left) -> Result<(), Option<Close>> {
         if let Some(name) = self.names.remove(&id) {
-            // It may have been opened again.
+            // Keep the entry if the document has been reopened meanwhile.
             if self.documents.get(&name).is_some_and(|document| document.inbox.messages.is_closed()) {
                 self.documents.remove(&name);
             }
         }
         let Some(close) = close else { return Ok(()) };
         match close.code {
-            // An editor looks for a newer token only when a socket opens.
+            // An editor fetches a new token only when it opens a socket.
             Close::UNAUTHENTICATED => Err(Some(close)),
             Close::RESTART | Close::TRY_AGAIN | Close::INTERNAL => Err(Some(close)),
             _ => self.write(self.provider.close_document(&dialect, &close)).await,
@@ -252,25 +256,25 @@ impl Serving<'_> {
 /// A document that is open.
 struct Document {
     inbox: Inbox,
-    /// Whose token opened it.
+    /// The caller whose token opened the document.
     caller: Caller,
-    /// What a token allows that has just come. If the editor says next what it has, it has opened the document anew:
-    /// provider 2 does not say when it closes one, and has missed what it was told since.
+    /// The access granted by a just-renewed token. If sync step 1 follows, the editor has reopened the document and
+    /// needs a new session: provider version 2 closes documents silently and misses the updates sent afterwards.
     newer: Option<Admitted>,
 }
 
-/// A message on its way to a document, with its part of the room there.
+/// A message queued for a document, with its queue permits.
 type Waiting = (Bytes, Room);
 
-/// Room for a message.
+/// The permits that one queued message holds.
 struct Room {
-    /// Free once the document has taken it.
+    /// Released when the document's task reads the message.
     _waiting: OwnedSemaphorePermit,
-    /// Free once nobody has its bytes any more.
+    /// For a large message, released when the last reference to its bytes is dropped.
     large: Option<OwnedSemaphorePermit>,
 }
 
-/// A large message, with its place.
+/// A large message that holds its permit for as long as its bytes are referenced.
 struct Large {
     bytes: Bytes,
     _place: OwnedSemaphorePermit,
@@ -282,12 +286,12 @@ impl AsRef<[u8]> for Large {
     }
 }
 
-/// Where a document's task finds its messages.
+/// The sending side of a document task's message queue.
 #[derive(Clone)]
 struct Inbox {
     messages: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
-    /// The socket's.
+    /// Permits for large messages, shared by all documents of the socket.
     large: Arc<Semaphore>,
 }
 
@@ -307,14 +311,14 @@ impl Inbox {
         Some(Room { _waiting: waiting, large })
     }
 
-    /// Puts a message behind the others. So many have room that the channel is never full; it may be closed, when the
-    /// task has ended, which whoever reads its end will say.
+    /// Queues a message. The permits guarantee that the channel has capacity. If the task has ended, the message is
+    /// dropped, and the socket's loop reports the task's result.
     fn put(&self, bytes: Bytes, room: Room) {
         let _ = self.messages.try_send((bytes, room));
     }
 }
 
-/// Waits until the message's document has room for it. None if the document is closed.
+/// Waits for queue space for the held message. Returns `None` if its document is closed.
 async fn room_for(held: Option<&(Inbox, Bytes)>) -> Option<Room> {
     let (inbox, bytes) = held?;
     tokio::select! {
@@ -323,7 +327,7 @@ async fn room_for(held: Option<&(Inbox, Bytes)>) -> Option<Room> {
     }
 }
 
-/// A document's share of a socket.
+/// One document's channels on a shared Hocuspocus socket.
 struct Share {
     messages: mpsc::Receiver<Waiting>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
@@ -342,7 +346,7 @@ impl Editing for Share {
         self.to_socket.send(messages).await.map_err(|_| Gone)
     }
 
-    /// The socket asks for signs of life itself.
+    /// Only checks that the socket is still open. The socket's own loop sends the pings.
     async fn ping(&mut self) -> Result<(), Gone> {
         if self.to_socket.is_closed() { Err(Gone) } else { Ok(()) }
     }
@@ -366,14 +370,14 @@ mod tests {
     use super::*;
     use crate::websocket::document::tests::desk;
 
-    /// Bytes on their way between a provider and its socket.
+    /// Buffer size of the in-memory connection between provider and socket.
     const LINE_BYTES: usize = 1 << 10;
     /// A token for the document `d` without a version, as providers 2 and 3 send it. No key is known, so it is refused.
     const EARLY_TOKEN: [u8; 8] = [1, b'd', 2, 0, 3, b'j', b'w', b't'];
 
     type Page = WebSocketStream<DuplexStream>;
 
-    /// A page with a socket to a gateway that knows no keys.
+    /// Connects a WebSocket client to a gateway that has no token keys.
     async fn page() -> (Page, JoinHandle<()>) {
         let (near, far) = duplex(LINE_BYTES);
         let serving = tokio::spawn(serve(Arc::new(desk()), "lab", Socket::new(near)));

@@ -1,4 +1,5 @@
-//! The bytes under a WebSocket. A peer may be slow; one that moves none of them for too long is cut off.
+//! Wraps the connection under a WebSocket with idle timeouts. A slow peer is tolerated; a peer that makes no progress
+//! is disconnected.
 
 use std::io::{self, Read, Write};
 use std::pin::Pin;
@@ -10,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::tungstenite::Error;
 
-/// A peer that takes nothing for so long, or says nothing.
+/// Idle timeouts for a peer that accepts no data, and for a peer that sends no data.
 const TAKING_WITHIN: Duration = Duration::from_secs(40);
 const SAYING_WITHIN: Duration = Duration::from_secs(60);
 
@@ -26,7 +27,7 @@ impl Line {
         Line { connection: Box::new(connection), saying, taking }
     }
 
-    /// Tries until the peer need not be waited for. May be dropped at any time if what is tried may.
+    /// Retries `attempt` until it no longer returns `WouldBlock`. Cancel-safe if `attempt` is.
     pub async fn until_done<T>(
         &mut self,
         mut attempt: impl FnMut(&mut Now<'_, '_>) -> Result<T, Error>,
@@ -38,14 +39,14 @@ impl Line {
         .await
     }
 
-    /// Reads to the end what nobody wants.
+    /// Reads and discards all remaining input.
     pub async fn drain(&mut self) {
-        // Broken or ended, it is over.
+        // An error and the end of input both mean that draining is done.
         let _ = tokio::io::copy(&mut self.connection, &mut tokio::io::sink()).await;
     }
 }
 
-/// What can be read and written now. Whoever is told that it would block is woken when it does not.
+/// Non-blocking `Read` and `Write` adapter. After `WouldBlock`, the task is woken when the connection is ready.
 pub struct Now<'a, 'b> {
     line: &'a mut Line,
     context: &'a mut Context<'b>,
@@ -64,7 +65,7 @@ impl Write for Now<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = Pin::new(&mut self.line.connection).poll_write(self.context, bytes);
         if written.is_ready() && self.line.taking.end.is_some() {
-            // Who takes more of what it was waited for is there, though nobody may have listened meanwhile.
+            // A peer that accepts data after a blocked write is alive, so reset the read timeout too.
             self.line.saying.end = None;
         }
         now(self.line.taking.with(written, self.context))
@@ -82,12 +83,12 @@ fn now<T>(polled: Poll<io::Result<T>>) -> io::Result<T> {
     }
 }
 
-/// How long a peer is waited for at a time.
+/// An idle timeout for one direction of a connection.
 struct Patience {
     limit: Duration,
-    /// When it ends; none while nobody waits.
+    /// Deadline of the current wait, or `None` if no operation is pending.
     end: Option<Instant>,
-    /// Moved only when it fires: most waits are over long before.
+    /// The timer is reset only when it fires, because most waits end much earlier.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -96,7 +97,7 @@ impl Patience {
         Patience { limit, end: None, timer: Box::pin(sleep(limit)) }
     }
 
-    /// The same, but an error once it has been pending for too long.
+    /// Passes `polled` through, but returns `TimedOut` once the operation has been pending for longer than the limit.
     fn with<T>(&mut self, polled: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.end = None;

@@ -1,4 +1,4 @@
-//! A session of this gateway's own making: as a client's, without a connection between.
+//! Opens an in-process session for an editor. It works like a client's session, without a network connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use crate::frames::{Deframer, Run, framed};
 use crate::session::{self, MAX_HOST_FRAME_BYTES};
 use crate::wire::{self, Part, Read};
 
-/// Frames that wait for the session, past which nothing more is taken from the editor.
+/// Size of the frames queued for the session at which the gateway stops reading from the editor.
 const MAX_WAITING_BYTES: usize = 256 << 10;
 
-/// How long a session may take to end.
+/// Timeout for closing a session.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
 
 pub struct Link {
@@ -41,7 +41,7 @@ impl Link {
         Ok(Link { to_session, body, deframer: Deframer::new(MAX_HOST_FRAME_BYTES), waiting: BytesMut::new() })
     }
 
-    /// Puts frames in line.
+    /// Queues frames for the session.
     pub fn put(&mut self, frames: impl IntoIterator<Item = ClientFrame>) {
         for frame in frames {
             self.waiting.extend_from_slice(&framed(&frame));
@@ -52,14 +52,14 @@ impl Link {
         self.waiting.len() >= MAX_WAITING_BYTES
     }
 
-    /// Moves on whatever can move: sends what waits, or returns what has come. May be dropped at any time.
+    /// Sends queued frames and returns the next frames from the session. Cancel-safe.
     pub async fn turn(&mut self) -> Result<Vec<ServerFrame>, Status> {
         let read = loop {
             let waits = !self.waiting.is_empty();
             tokio::select! {
                 permit = self.to_session.reserve(), if waits => match permit {
                     Ok(permit) => permit.send(Part::Data(self.waiting.split().freeze())),
-                    // It says why in its last word.
+                    // The session has ended. Its final status gives the reason.
                     Err(_) => self.waiting.clear(),
                 },
                 read = wire::read(&mut self.body) => break read,
@@ -72,8 +72,8 @@ impl Link {
         }
     }
 
-    /// The editor has left: so does its session, in order. Waits for its end; whoever is not there for that is taken for
-    /// lost, and its awareness stays for as long as it may come back.
+    /// Closes the session cleanly after the editor has left, and waits for its end. Without the wait, the host would
+    /// treat the editor as disconnected and keep its awareness state while it can still resume.
     pub async fn leave(mut self) {
         let leaving = async {
             if !self.waiting.is_empty() {

@@ -1,4 +1,4 @@
-//! One WebSocket: binary messages, signs of life, and the two ways in which it ends.
+//! Wraps one WebSocket: binary messages, pings and closing.
 
 use std::time::Duration;
 
@@ -14,26 +14,27 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::line::Line;
 
-/// A whole document that was written offline, and what surrounds it.
+/// Maximum message size: a whole document that was written offline, plus protocol overhead.
 const MAX_MESSAGE_BYTES: usize = MAX_DOCUMENT_BYTES as usize + (64 << 10);
-/// The same before a token was good: a token, or an awareness state that follows a refused one.
+/// Maximum message size before authentication: enough for a token, or for an awareness state that follows a rejected
+/// token.
 const MAX_EARLY_MESSAGE_BYTES: usize = 2 * MAX_AWARENESS_BYTES;
-/// Held by every socket, used or not.
+/// Size of the read buffer, which every socket allocates even when idle.
 const READ_BUFFER_BYTES: usize = 4 << 10;
-/// How often the peer is asked for a sign of life.
+/// Interval between pings to the peer.
 pub const PING_INTERVAL: Duration = Duration::from_secs(15);
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 
-/// The peer has gone, or was cut off.
+/// The peer disconnected or timed out.
 #[derive(Debug)]
 pub struct Gone;
 
-/// What comes from the peer.
+/// The result of reading from the socket.
 #[derive(Debug)]
 pub enum Heard {
     Message(Bytes),
     Gone,
-    /// It said what it may not say; tell it so and close.
+    /// The peer violated the protocol. Close the socket with this reason.
     Refused(Close),
 }
 
@@ -41,12 +42,12 @@ pub struct Socket {
     opened: Instant,
     line: Line,
     frames: WebSocketContext,
-    /// A message was too large to be read: what follows is the rest of it.
+    /// True after an oversized message, when the remaining input is the unread rest of that message.
     is_overrun: bool,
 }
 
 impl Socket {
-    /// Of a stranger, until it is [trusted](Self::trust).
+    /// Creates a socket that accepts only small messages until it is [trusted](Self::trust).
     pub fn new(connection: impl Connection) -> Socket {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -56,7 +57,7 @@ impl Socket {
         Socket { opened: Instant::now(), line: Line::new(connection), frames, is_overrun: false }
     }
 
-    /// The peer has shown a good token: from now on its messages may be large.
+    /// Raises the message size limit, once the peer has presented a valid token.
     pub fn trust(&mut self) {
         self.frames.set_config(|config| {
             config.max_message_size = Some(MAX_MESSAGE_BYTES);
@@ -64,12 +65,12 @@ impl Socket {
         });
     }
 
-    /// The next message. May be dropped at any time without losing one.
+    /// Reads the next message. Cancel-safe: dropping the future loses no message.
     pub async fn read(&mut self) -> Heard {
         loop {
             return match self.line.until_done(|now| self.frames.read(now)).await {
                 Ok(Message::Binary(bytes)) => Heard::Message(bytes),
-                // A close is answered by reading on, to the end.
+                // Keep reading after a close frame, which makes the library answer it.
                 Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_) | Message::Close(_)) => continue,
                 Ok(Message::Text(_)) => {
                     Heard::Refused(Close::new(Close::MALFORMED, "messages of y-protocols are binary"))
@@ -92,7 +93,7 @@ impl Socket {
         self.flush().await
     }
 
-    /// Asks for a sign of life.
+    /// Sends a WebSocket ping.
     pub async fn ping(&mut self) -> Result<(), Gone> {
         self.put(Message::Ping(Bytes::new())).await?;
         self.flush().await
@@ -111,33 +112,33 @@ impl Socket {
             self.line.drain().await;
             Err(Gone)
         };
-        // An old socket does not wait, but still sends what can be sent at once.
+        // A socket that is already old enough does not wait, but still sends the message if that does not block.
         timeout_at(end, lingering).await.unwrap_or(Ok(()))
     }
 
-    /// Closes with a code and a reason, and gives the peer a moment to take them.
+    /// Sends a close frame with a code and a reason, and waits briefly for the peer to receive it.
     pub async fn close(mut self, close: Close) {
         let frame = CloseFrame { code: CloseCode::from(close.code), reason: close.reason.into() };
         let closing = async {
             self.put(Message::Close(Some(frame))).await?;
             self.flush().await?;
             if self.is_overrun {
-                // Left unread, it would be answered by a reset, which may overtake the code.
+                // Unread input would trigger a TCP reset, which could overtake the close frame.
                 self.line.drain().await;
             } else {
                 while self.line.until_done(|now| self.frames.read(now)).await.is_ok() {}
             }
             Ok::<_, Gone>(())
         };
-        // Whether it was taken is the peer's business.
+        // Best effort: ignore a peer that does not complete the close.
         let _ = timeout(CLOSE_WITHIN, closing).await;
     }
 
-    /// Puts a message behind the others. When many wait, some of them leave first.
+    /// Buffers a message for sending. If the write buffer is full, waits for it to be flushed.
     async fn put(&mut self, message: Message) -> Result<(), Gone> {
         let mut message = Some(message);
         let putting = self.line.until_done(|now| match message.take() {
-            // Taken also when it would block.
+            // The library buffers the message even if it returns `WouldBlock`.
             Some(message) => self.frames.write(now, message),
             None => self.frames.flush(now),
         });
@@ -156,9 +157,9 @@ mod tests {
 
     use super::*;
 
-    /// What a line holds that is on its way, and what a slow peer moves at a time.
+    /// Buffer size of the test connection, and the number of bytes that the slow peer transfers per step.
     const STEP_BYTES: usize = 1 << 10;
-    /// Less than any patience.
+    /// Pause between the slow peer's steps. Shorter than both idle timeouts.
     const STEP: Duration = Duration::from_secs(35);
     const STEPS: usize = 8;
 
@@ -207,7 +208,7 @@ mod tests {
     async fn a_peer_that_says_little_at_a_time_stays() {
         let (mut socket, mut peer) = pair();
         let length = u16::try_from(STEP_BYTES * STEPS).unwrap().to_be_bytes();
-        // A binary frame with a mask that changes nothing.
+        // Header of a binary frame with an all-zero mask.
         let head = [&[0x82, 0x80 | 126], &length[..], &[0; 4]].concat();
         let saying = async {
             peer.write_all(&head).await.unwrap();

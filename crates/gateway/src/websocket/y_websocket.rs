@@ -1,4 +1,4 @@
-//! `y-websocket`: a socket is one document.
+//! Serves the `y-websocket` protocol, in which each socket carries one document.
 
 use conclave_y_protocols::{Dialect, Message, MessageError};
 

@@ -1,4 +1,4 @@
-//! Clients whose channels compress what they send.
+//! Tests clients that compress their requests.
 
 use std::io::Read;
 

@@ -1,5 +1,5 @@
-//! How a session's end looks to its host: only a client that says so leaves. Of one that is cut off, and of a gateway or a
-//! host that goes away under it, the host sees a broken stream, and keeps the participant for its lease.
+//! Tests how a host sees the end of a session. Only a client's half-close ends it cleanly. After a client disconnect,
+//! gateway shutdown or failover, the host sees a reset stream and keeps the participant until its lease expires.
 
 use conclave_gateway::GatewayOptions;
 use conclave_proto::v1::{ClientFrame, ServerFrame};
@@ -13,7 +13,7 @@ use crate::scripted::{Call, ScriptedHost};
 use crate::subscriptions::welcome;
 use crate::{frame, hello, in_time, next};
 
-/// A session whose client's connection can be cut, at the first of two hosts.
+/// Test fixture: a session on the first of two hosts, with a client connection that the test can break.
 struct Stage {
     hosts: [ScriptedHost; 2],
     front: Front,
@@ -39,14 +39,14 @@ impl Stage {
     }
 }
 
-/// Carries one connection to this address until it is aborted.
+/// Proxies one TCP connection to `to` until the returned task is aborted.
 async fn cuttable(to: String) -> (String, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let carrying = tokio::spawn(async move {
         let (mut from, _) = listener.accept().await.unwrap();
         let mut to = TcpStream::connect(to).await.unwrap();
-        // Ends with either side.
+        // The copy ends when either side disconnects.
         let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
     });
     (address, carrying)

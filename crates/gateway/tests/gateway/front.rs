@@ -1,4 +1,4 @@
-//! A gateway as clients see it, before hosts that the test runs.
+//! Test fixture that starts a real gateway in front of the test's hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,14 +48,15 @@ pub struct Front {
 }
 
 impl Front {
-    /// A gateway before the hosts at these addresses; each holds every shard, and the first should lead.
+    /// Starts a gateway for the hosts at these addresses. Each host holds every shard, and the first is the preferred
+    /// leader.
     pub async fn start(hosts: Vec<String>, options: GatewayOptions) -> Front {
         let front = Front::start_unanswered(hosts, options).await;
         front.answer();
         front
     }
 
-    /// The same before any host has answered it.
+    /// Starts a gateway that has not received the cluster table yet.
     pub async fn start_unanswered(hosts: Vec<String>, options: GatewayOptions) -> Front {
         let (table, watched) = watch::channel(None);
         let (leaders, hints) = watch::channel(Arc::default());
@@ -69,12 +70,12 @@ impl Front {
         Front { address, stop, served, hosts, table, leaders }
     }
 
-    /// A host tells the gateway the cluster's table.
+    /// Delivers the cluster table to the gateway.
     pub fn answer(&self) {
         self.table.send_replace(Some(Arc::new(table(&self.hosts))));
     }
 
-    /// Host `number` tells everybody that it leads all shards since this term.
+    /// Announces that host `number` leads all shards in `term`.
     pub fn announce(&self, number: usize, term: u64) {
         let hint = |shard: u16| LeaderHint {
             shard: ShardId(shard),
@@ -89,7 +90,7 @@ impl Front {
         channel_to(&self.address).await
     }
 
-    /// A stream without a client behind it, to see each frame.
+    /// Opens a raw session stream without the client library, so that the test sees every frame.
     pub async fn stream(&self, first: ClientFrame) -> (mpsc::Sender<ClientFrame>, Streaming<ServerFrame>) {
         let (frames, stream, _) = stream_over(self.channel().await, first).await;
         (frames, stream)
@@ -100,7 +101,7 @@ pub async fn channel_to(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
 
-/// As [`Front::stream`], over any channel, and with what cancels the call.
+/// Like [`Front::stream`], but over the given channel. Also returns a handle that cancels the call.
 pub async fn stream_over(
     channel: Channel,
     first: ClientFrame,
@@ -113,7 +114,7 @@ pub async fn stream_over(
     (frames, in_time(service.connect(request)).await.unwrap().into_inner(), cancel)
 }
 
-/// A request with a token.
+/// Wraps a message in a request with a valid token.
 pub fn signed_request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", format!("Bearer {}", token()).parse().unwrap());
@@ -130,7 +131,7 @@ pub fn signed(secret: u8, lifetime: Duration) -> String {
     let participant = "ada".parse().unwrap();
     let (rooms, rights) = (OpenRooms::All, Rights::admin());
     let spec = TokenSpec { participant, role: Role::User, rooms, rights, lifetime };
-    // Signed in the past, so that a token of no lifetime is over.
+    // Backdate the token by ten seconds, so that a token with a short lifetime is already expired.
     let signed_at = Timestamp(SystemClock(Instant::now()).wall().0 - 10_000);
     mint(&key, &spec, signed_at)
 }

@@ -1,4 +1,4 @@
-//! What a gateway says to those who ask whether it is well.
+//! Tests the gateway's health checks.
 
 use conclave_gateway::GatewayOptions;
 use tonic::Streaming;

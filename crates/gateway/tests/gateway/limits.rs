@@ -1,4 +1,4 @@
-//! What a gateway answers by itself.
+//! Tests GetLimits, which the gateway answers without a host.
 
 use conclave_gateway::GatewayOptions;
 use conclave_proto::limits;

@@ -1,4 +1,4 @@
-//! Tokens are in no log, however much is logged.
+//! Tests that tokens never appear in the log, even at trace level.
 
 use std::process::Command;
 
@@ -17,10 +17,10 @@ use crate::scripted::ScriptedHost;
 use crate::subscriptions::welcome;
 use crate::websockets::{connect, named, next, say, with_token};
 
-/// The token that is shown by the process whose log is read.
+/// Environment variable that passes the token to the child process whose log is checked.
 const SHOWN: &str = "CONCLAVE_TEST_TOKEN";
 
-/// A process has one log, so what is logged is done in another.
+/// The logger is global to a process, so the test reruns itself in a child process and reads its log.
 #[test]
 fn no_token_is_logged() {
     if let Ok(token) = std::env::var(SHOWN) {
@@ -38,7 +38,7 @@ fn no_token_is_logged() {
     assert!(told.is_empty(), "{}", told.join("\n"));
 }
 
-/// Shows a gateway the token in every way that there is.
+/// Sends the token to a gateway in every supported way.
 async fn show(token: &str) {
     let settings = Settings { log: "trace".to_owned(), ..Settings::from_variables("gateway", &[]) };
     let _telemetry = conclave_telemetry::start(&settings).unwrap();

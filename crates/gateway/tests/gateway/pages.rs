@@ -1,4 +1,4 @@
-//! Lists whose pages are filled by several shards.
+//! Tests ListRooms pages that span several shards.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ async fn rooms_of_two_shards_come_in_two_pages_if_they_exceed_one_message() {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let rooms = RoomServiceClient::new(front.channel().await);
-    // Page token of the client, and page tokens with which the gateway asks the shards.
+    // Each row: the client's page token, and the page tokens that the gateway is expected to send to the shards.
     for (page_token, asked) in [("", &["", "1"][..]), ("1", &["1", "2"][..])] {
         let mut rooms = rooms.clone();
         let request = ListRoomsRequest { page_token: page_token.to_owned(), ..Default::default() };

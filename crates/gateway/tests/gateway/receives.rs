@@ -1,4 +1,4 @@
-//! Receives whose answer is lost.
+//! Tests ReceiveItems calls whose response is lost.
 
 use conclave_gateway::GatewayOptions;
 use conclave_proto::status::reason_of;
@@ -9,7 +9,7 @@ use crate::front::{Front, signed_request};
 use crate::in_time;
 use crate::scripted::ScriptedHost;
 
-/// What a client gets that asks under a request id and whose first answer is lost.
+/// Calls ReceiveItems with a request id, drops the host's first response, and returns the client's result.
 async fn after_a_loss(take: bool) -> Result<u64, Option<ErrorReason>> {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;

@@ -1,4 +1,4 @@
-//! Tools that ask which services there are.
+//! Tests gRPC server reflection.
 
 use conclave_gateway::GatewayOptions;
 use tonic_reflection::pb::{v1, v1alpha};
@@ -6,7 +6,7 @@ use tonic_reflection::pb::{v1, v1alpha};
 use crate::front::Front;
 use crate::in_time;
 
-/// Lists the services by one version of reflection.
+/// Lists the services with the given version of the reflection API.
 macro_rules! listed {
     ($version:ident, $front:expr) => {{
         use $version::server_reflection_client::ServerReflectionClient;

@@ -1,6 +1,6 @@
-//! A host that does what the test says, call by call and frame by frame.
+//! A fake host that the test controls call by call and frame by frame.
 //!
-//! It speaks gRPC and knows no service: whatever is called, the test is given the call and answers it.
+//! It accepts any gRPC method and hands each call to the test, which answers it.
 
 use std::convert::Infallible;
 
@@ -26,10 +26,10 @@ pub struct ScriptedHost {
     _stop: DropGuard,
 }
 
-/// One call of the gateway.
+/// One call that the gateway made to the fake host.
 pub struct Call {
     pub path: String,
-    /// What the gateway calls the client's stream.
+    /// The id that the gateway assigned to the client's stream.
     pub stream: Option<String>,
     request: Body,
     received: BytesMut,
@@ -63,19 +63,19 @@ impl ScriptedHost {
         ScriptedHost { address, calls, _stop: stop.drop_guard() }
     }
 
-    /// The next call.
+    /// Waits for the gateway's next call.
     pub async fn call(&mut self) -> Call {
         in_time(self.calls.recv()).await.expect("the host serves")
     }
 
-    /// Returns whether no unread call has arrived.
+    /// True if no call is waiting to be read.
     pub fn is_idle(&self) -> bool {
         self.calls.is_empty()
     }
 }
 
 impl Call {
-    /// The next message of the gateway.
+    /// Reads the gateway's next request message.
     pub async fn read<M: Message + Default>(&mut self) -> M {
         in_time(async {
             loop {
@@ -93,7 +93,7 @@ impl Call {
         .await
     }
 
-    /// Waits until the gateway takes it.
+    /// Sends a response message, and waits if the gateway applies backpressure.
     pub async fn send(&mut self, message: &impl Message) {
         self.send_bytes(framed(message)).await;
     }
@@ -109,17 +109,17 @@ impl Call {
         in_time(self.response.send(Ok(Frame::trailers(trailers)))).await.expect("the gateway reads");
     }
 
-    /// Breaks off as a host that is killed.
+    /// Aborts the call, as a crashed host would.
     pub async fn cut(&mut self) {
         in_time(self.response.send(Err(Status::internal("cut")))).await.expect("the gateway reads");
     }
 
-    /// Steps down in favour of another.
+    /// Ends the call with a not-leader error that names `leader`.
     pub async fn follow(&mut self, leader: &ScriptedHost) {
         self.end(ApiError::not_leader(Some(&leader.address), 2).into()).await;
     }
 
-    /// Reads the gateway's half to its end, and says whether it was ended rather than broken off.
+    /// Reads the request stream to its end. Returns true if it was closed cleanly, and false if it was reset.
     pub async fn ended(&mut self) -> bool {
         in_time(async {
             loop {
@@ -133,13 +133,13 @@ impl Call {
         .await
     }
 
-    /// Waits until the gateway has left the call.
+    /// Waits until the gateway has dropped the call.
     pub async fn left(&mut self) {
         in_time(self.response.closed()).await;
     }
 }
 
-/// One message as it stands in a body.
+/// Encodes a message with its gRPC prefix.
 pub fn framed(message: &impl Message) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u8(0);

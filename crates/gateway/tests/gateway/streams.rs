@@ -1,4 +1,4 @@
-//! Server streams whose host is lost, steps down or refuses, and clients that stay away.
+//! Tests server streams with hosts that crash, step down or reject the call, and with slow or disconnected clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -94,7 +94,7 @@ async fn a_stream_goes_on_at_the_next_leader_behind_what_the_client_was_given() 
     let element = messages(9, "nine".into());
     second.send(&element).await;
     assert_eq!(next(&mut stream).await, element);
-    // An element of which the end never comes was not given.
+    // A partly received element does not count as delivered.
     second.send_bytes(framed(&messages(11, vec![1; 100].into())).slice(..50)).await;
     second.cut().await;
 
@@ -176,7 +176,7 @@ async fn a_consumer_begins_anew_as_who_it_was_when_its_host_is_lost() {
     assert_eq!(second.read::<ConsumeItemsRequest>().await, request, "no cursor is made up");
     assert!(first.stream.is_some());
     assert_eq!(second.stream, first.stream);
-    // What it held before, with the same attempt.
+    // The consumer gets the items that it held before, with the same attempt number.
     for element in [delivery(0, 1), live(), delivery(310, 2)] {
         second.send(&element).await;
         assert_eq!(next(&mut stream).await, element);
@@ -265,7 +265,7 @@ async fn a_hosts_refusal_is_the_clients() {
     stage.hosts[0].call().await.end(refusal()).await;
     let status = end(&mut stream).await;
     assert_eq!((status.code(), status.details()), (refusal().code(), refusal().details()));
-    // The same after it had begun.
+    // The error also reaches the client after the stream has delivered elements.
     let mut stream = stage.follow(0).await;
     let mut call = stage.hosts[0].call().await;
     call.send(&live(4)).await;
@@ -342,7 +342,7 @@ async fn a_client_that_leaves_ends_the_stream_at_the_host() {
 async fn a_client_that_does_not_read_stops_its_host_and_nobody_else() {
     const ELEMENTS: u64 = 1_000;
     const ELEMENT_BYTES: usize = 64 << 10;
-    /// Windows and buffers of two connections, generously.
+    /// Generous upper bound on the elements that fit in the windows and buffers of two connections.
     const WITHIN_REACH: usize = 128;
     let mut stage = Stage::set().await;
     let mut begin = async |taken: Arc<AtomicUsize>| {
@@ -408,7 +408,7 @@ async fn streams_have_a_bound_of_their_own() {
     let (stream, mut call) = open.pop().unwrap();
     drop(stream);
     call.left().await;
-    // The place is free a moment after the host was left.
+    // The stream's slot is freed shortly after the gateway drops the host's call.
     let mut again = in_time(async {
         loop {
             match messaging.follow_messages(signed_request(request.clone())).await {

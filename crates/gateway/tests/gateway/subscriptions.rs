@@ -1,4 +1,4 @@
-//! Sessions whose subscriptions and participant stand up again at the next leader.
+//! Tests that a session's subscriptions and participant are restored on the next leader.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::front::Front;
 use crate::scripted::{Call, ScriptedHost, framed};
 use crate::{hello, next};
 
-/// A session at the first of three hosts.
+/// Test fixture: a session attached to the first of three hosts.
 struct Stage {
     hosts: [ScriptedHost; 3],
     call: Call,
@@ -46,7 +46,7 @@ impl Stage {
         assert_eq!(self.read().await, frame);
     }
 
-    /// The client asks this, and is answered.
+    /// Sends a request from the client and the given reply from the host.
     async fn exchange(&mut self, sequence: u64, subscription: u64, asked: Asked, answer: Said) {
         self.ask(sequence, subscription, asked).await;
         self.say(ServerFrame { reply_to: sequence, subscription, revision: 0, body: Some(answer) }).await;
@@ -56,18 +56,18 @@ impl Stage {
         self.exchange(sequence, subscription, Asked::Subscribe(asked), Said::Subscribed(Subscribed {})).await;
     }
 
-    /// The host says this, and the client hears it.
+    /// Sends a frame from the host and asserts that the client receives it.
     async fn say(&mut self, frame: ServerFrame) {
         self.call.send(&frame).await;
         assert_eq!(next(&mut self.stream).await, frame);
     }
 
-    /// The next frame that the host is sent.
+    /// Reads the next frame that the host receives.
     async fn read(&mut self) -> ClientFrame {
         self.call.read().await
     }
 
-    /// The host steps down in favour of this one.
+    /// Moves the leadership to host `number` and waits for the session to reattach.
     async fn change_host(&mut self, number: usize) {
         let host = &mut self.hosts[number];
         self.call.follow(host).await;
@@ -150,7 +150,7 @@ async fn what_stands_is_told_to_the_next_leader_before_what_is_owed() {
     stage.ask(7, 0, Asked::SendItems(send("owed"))).await;
     stage.ask(8, 4, Asked::Subscribe(to_messages(2))).await;
     stage.ask(9, 0, Asked::AttachParticipant(participant("owner"))).await;
-    // Events of which the end never comes were not given.
+    // A partly received frame of events does not count as delivered.
     let cut_short = framed(&events(2, 20));
     stage.call.send_bytes(cut_short.slice(..cut_short.len() - 1)).await;
 
@@ -161,7 +161,7 @@ async fn what_stands_is_told_to_the_next_leader_before_what_is_owed() {
     assert_eq!(stage.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
     assert_eq!(stage.read().await, asking(8, 4, Asked::Subscribe(to_messages(2))));
     assert_eq!(stage.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
-    // Nothing else: the client is read again.
+    // Nothing else is resent, and the gateway reads from the client again.
     stage.frames.send(asking(10, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(stage.read().await.sequence, 10);
 }
@@ -217,20 +217,20 @@ async fn credit_survives_every_change_of_hosts() {
     stage.ask(0, 1, credit(5)).await;
     stage.ask(0, 1, credit(2)).await;
     stage.ask(0, 2, credit(1)).await;
-    // Of a subscription that is not there, or of none: the host's to ignore.
+    // Credit for an unknown subscription, or for number 0, is forwarded for the host to ignore.
     stage.ask(0, 3, credit(9)).await;
     stage.ask(0, 0, credit(9)).await;
     stage.say(events(1, 8)).await;
     stage.change_host(1).await;
     assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 7))));
     assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, 5))));
-    // Given while the next host has not said a word of it.
+    // Grant credit before the new host has sent anything for these subscriptions.
     stage.ask(0, 1, credit(3)).await;
     stage.ask(0, 2, credit(u32::MAX)).await;
     stage.change_host(2).await;
     assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 10))));
     assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, u32::MAX))));
-    // Begun again, it has what it is given from then on.
+    // A restarted subscription has only the credit granted after the restart.
     stage.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
     stage.subscribe(3, 1, to_queue(0, 0)).await;
     stage.ask(0, 1, credit(1)).await;
@@ -264,7 +264,7 @@ async fn what_ended_or_failed_does_not_stand_up_again() {
     stage.say(failed(3, 3, ErrorReason::DocumentNotFound)).await;
     let attached = Said::AttachParticipant(Box::default());
     stage.exchange(4, 0, Asked::AttachParticipant(participant("guest")), attached).await;
-    // The document of the first is deleted.
+    // The first subscription's document is deleted.
     stage.say(failed(0, 1, ErrorReason::DocumentNotFound)).await;
     stage.ask(5, 0, Asked::DetachParticipant(DetachParticipantRequest::default())).await;
     stage.change_host(1).await;
@@ -272,7 +272,7 @@ async fn what_ended_or_failed_does_not_stand_up_again() {
     assert_eq!(stage.read().await.sequence, 5, "the reply to it did not come");
     let detached = Some(Said::DetachParticipant(DetachParticipantResponse {}));
     stage.say(ServerFrame { reply_to: 5, body: detached, ..Default::default() }).await;
-    // The new host does not take the second.
+    // The new host rejects the second subscription.
     stage.say(failed(0, 2, ErrorReason::CursorAhead)).await;
     stage.change_host(2).await;
     stage.frames.send(asking(6, 0, Asked::SendItems(send("next")))).await.unwrap();
@@ -292,7 +292,7 @@ async fn a_participant_that_is_not_attached_again_is_told_of_and_forgotten() {
     assert_eq!(stage.read().await.sequence, 2);
 }
 
-/// Half of what a gateway keeps of a session's subscriptions.
+/// Half of the gateway's size limit for one session's subscriptions.
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! What is open ends with the token that opened it: a session, a server stream, an editor's document.
+//! Tests that sessions, server streams and editors' documents are closed when their token expires.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,17 +19,18 @@ use crate::subscriptions::welcome;
 use crate::websockets::{self, Editor, STEP_1, closed, connect, named, open, say};
 use crate::{end, hello, in_time, next};
 
-/// Good for another two to three seconds: it counts from ten seconds ago, and in whole ones.
+/// Returns a token that expires in two to three seconds. It is backdated by ten seconds and rounded up to a whole
+/// second.
 fn short() -> String {
     signed(6, Duration::from_secs(12))
 }
 
-/// Good for a second more.
+/// Returns a token that expires one second later than `short`.
 fn longer() -> String {
     signed(6, Duration::from_secs(13))
 }
 
-/// Good for an hour, and of somebody else.
+/// Returns a token of another participant that is valid for an hour.
 fn of_another() -> String {
     let key = TokenKey { kid: "first".to_owned(), project: "demo".parse().unwrap(), secret: [6; 32].into() };
     let (participant, rooms, rights) = ("bob".parse().unwrap(), OpenRooms::All, Rights::admin());
@@ -83,7 +84,7 @@ async fn an_editors_document_is_closed_with_its_token() {
     assert_eq!(closed(&mut editor).await, 4401);
 }
 
-/// Opens the document `a` of Hocuspocus with this token.
+/// Opens the document `a` over Hocuspocus with this token.
 async fn with_hocuspocus(host: &mut ScriptedHost, front: &Front, token: &str) -> (Editor, Call) {
     let mut editor = connect(front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_token(token))).await;
@@ -92,7 +93,7 @@ async fn with_hocuspocus(host: &mut ScriptedHost, front: &Front, token: &str) ->
     (editor, call)
 }
 
-/// The session of an editor that has said what it has.
+/// Accepts the editor's session and waits until it subscribes to the document.
 async fn until_opened(host: &mut ScriptedHost) -> Call {
     let mut call = welcome(host).await;
     loop {
@@ -110,7 +111,7 @@ async fn an_editor_of_hocuspocus_is_sent_for_a_newer_token() {
     assert_eq!(closed(&mut editor).await, 4401, "it looks for one only when a socket opens");
 }
 
-/// Provider 2 stays offline after 4401.
+/// Provider version 2 never reconnects after close code 4401, so it gets 4205 instead.
 #[tokio::test]
 async fn an_early_provider_of_hocuspocus_reconnects_when_its_token_ends() {
     let (mut host, front) = stage().await;

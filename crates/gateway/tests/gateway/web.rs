@@ -1,4 +1,4 @@
-//! gRPC-Web, as a browser speaks it: HTTP/1, trailers behind the messages, and a question before another origin's call.
+//! Tests gRPC-Web as browsers use it: HTTP/1, trailers in the body, and CORS preflight requests.
 
 use bytes::Bytes;
 use conclave_gateway::GatewayOptions;
@@ -14,7 +14,7 @@ use crate::scripted::{ScriptedHost, framed};
 
 const TRAILERS: u8 = 0x80;
 
-/// Sends one request and reads the response to the end of its connection.
+/// Sends one HTTP request and reads the response until the connection closes.
 async fn exchange(front: &Front, head: &str, body: &[u8]) -> (String, Vec<u8>) {
     let mut stream = TcpStream::connect(&front.address).await.unwrap();
     let head = format!("{head}host: gateway\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
@@ -25,7 +25,7 @@ async fn exchange(front: &Front, head: &str, body: &[u8]) -> (String, Vec<u8>) {
     (String::from_utf8(response[..end].to_vec()).unwrap().to_lowercase(), response[end + 4..].to_vec())
 }
 
-/// Messages and trailers of a body that may have come in chunks.
+/// Splits a chunked gRPC-Web body into its messages and trailers.
 fn parts(body: &[u8]) -> (Vec<Bytes>, String) {
     let (mut messages, mut trailers, mut rest) = (Vec::new(), String::new(), unchunked(body));
     while let [kind, a, b, c, d, ..] = rest[..] {

@@ -1,4 +1,4 @@
-//! Editors on WebSockets before a scripted host: what is refused, and with which code; what a host sees of one.
+//! Tests WebSocket editors against a scripted host: rejections, close codes and the frames that the host receives.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ pub type Editor = WebSocketStream<TcpStream>;
 
 pub const STEP_1: [u8; 4] = [0, 0, 1, 0];
 const EMPTY_STEP_2: [u8; 5] = [0, 1, 2, 0, 0];
-/// An update, "a" of client 1 in the text `t`, behind what makes a message of it.
+/// A y-protocols update message in which client 1 inserts "a" into the text `t`.
 const TYPED: [u8; 14] = [0, 2, 11, 1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0];
 
 pub async fn connect(front: &Front, path: &str) -> Editor {
@@ -40,7 +40,7 @@ pub async fn say(editor: &mut Editor, bytes: &[u8]) {
     editor.send(Message::Binary(Bytes::copy_from_slice(bytes))).await.unwrap();
 }
 
-/// The next message of y-protocols.
+/// Reads the next y-protocols message.
 pub async fn next(editor: &mut Editor) -> Bytes {
     loop {
         match in_time(editor.next()).await.expect("it stays open").unwrap() {
@@ -51,7 +51,7 @@ pub async fn next(editor: &mut Editor) -> Bytes {
     }
 }
 
-/// The code with which the socket is closed.
+/// Waits for the socket to close and returns the close code.
 pub async fn closed(mut editor: impl Stream<Item = Result<Message, Error>> + Unpin) -> u16 {
     loop {
         match in_time(editor.next()).await.expect("it is said why").unwrap() {
@@ -66,7 +66,7 @@ async fn answer(call: &mut Call, reply_to: u64, body: Said) {
     call.send(&ServerFrame { reply_to, body: Some(body), ..Default::default() }).await;
 }
 
-/// Takes an editor up to the point where the document is live.
+/// Runs the editor's initial sync until the document is live.
 pub async fn open(host: &mut ScriptedHost, editor: &mut Editor) -> Call {
     say(editor, &STEP_1).await;
     let mut call = welcome(host).await;
@@ -175,7 +175,7 @@ async fn a_refused_editor_is_told_at_once_and_closed_later() {
     let denied = next(&mut editor).await;
     assert_eq!(denied[..2], [2, 0], "{denied:?}");
     assert!(denied.len() > 3, "it says why");
-    // y-websocket sends its first messages all the same.
+    // y-websocket sends its initial messages even though it was rejected.
     say(&mut editor, &STEP_1).await;
     assert_eq!(closed(&mut editor).await, 4401);
     assert!(opened.elapsed() >= MIN_AGE, "{:?}", opened.elapsed());
@@ -268,18 +268,18 @@ async fn a_stopping_gateway_sends_editors_away_for_a_moment() {
     assert_eq!(closed(&mut editor).await, 1012);
 }
 
-/// A message of Hocuspocus: with the document's name before it.
+/// Builds a Hocuspocus message by prefixing `rest` with the document's name.
 pub fn named(name: &str, rest: &[u8]) -> Vec<u8> {
     [&[name.len() as u8], name.as_bytes(), rest].concat()
 }
 
-/// As providers 2 and 3 send it.
+/// Builds a token message as provider versions 2 and 3 send it.
 pub fn with_early_token(token: &str) -> Vec<u8> {
     let length = [(token.len() & 0x7f) as u8 | 0x80, (token.len() >> 7) as u8];
     [&[2, 0], &length[..], token.as_bytes()].concat()
 }
 
-/// As provider 4 sends it, with its version.
+/// Builds a token message as provider version 4 sends it, including the version.
 pub fn with_token(token: &str) -> Vec<u8> {
     [&with_early_token(token)[..], &[5], b"4.8.0"].concat()
 }
@@ -297,7 +297,7 @@ async fn early_providers_of_hocuspocus_are_not_sent_a_close_that_they_do_not_kno
     }
 }
 
-/// Provider 2 says nothing when a page disconnects a document, and opens it anew on the same socket.
+/// Provider version 2 sends nothing when it closes a document, and later reopens it on the same socket.
 #[tokio::test]
 async fn a_document_that_is_opened_anew_is_told_what_it_missed() {
     let (mut host, front) = stage().await;
@@ -319,7 +319,7 @@ async fn a_document_that_is_opened_anew_is_told_what_it_missed() {
 
 #[tokio::test]
 async fn an_editor_of_hocuspocus_hears_the_room_while_its_own_updates_wait() {
-    /// More than may be under way, and than has room on the way.
+    /// More updates than the in-flight limit and all buffers can hold.
     const UPDATES: usize = 20_000;
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
@@ -334,7 +334,7 @@ async fn an_editor_of_hocuspocus_hears_the_room_while_its_own_updates_wait() {
     call.send(&told(say_live)).await;
     let (mut writing, mut reading) = editor.split();
     writing.send(Message::Binary(named("a", &EMPTY_STEP_2).into())).await.unwrap();
-    // Each by itself, since it does not go on where the one before ended. Nobody answers.
+    // The updates are not consecutive, so each becomes its own push. The host answers none of them.
     let typing = tokio::spawn(async move {
         for _ in 0..UPDATES {
             writing.send(Message::Binary(named("a", &TYPED).into())).await.unwrap();
