@@ -1,8 +1,8 @@
-//! Awareness of y-protocols: who is where, by client number and clock.
+//! Implements the y-protocols awareness protocol: presence and cursor states, keyed by client id and ordered by clock.
 //!
-//! A stock editor sends what it hears from others back, as a server of a single process expects. Here each editor shows
-//! only its own clients to the room ([`Shown`]); what others show is remembered ([`Heard`]) to tell the echo apart, to
-//! answer who asks, and to tell the editor when they have gone.
+//! A standard editor echoes other clients' states back, as a single-process server expects. Here each editor publishes
+//! only its own clients to the room ([`Shown`]). Other clients' states are remembered ([`Heard`]) to filter out the
+//! echo, to answer awareness queries, and to notify the editor when those clients leave.
 
 mod reduce;
 
@@ -14,18 +14,19 @@ use crate::MessageError;
 use crate::lib0::{MAX_NUMBER, Reader, Write};
 use reduce::reduce;
 
-/// Most clients of one awareness update, and most that one editor shows: a browser window is one.
+/// Maximum number of clients in one awareness update, and per editor. A browser window is one client.
 pub const MAX_ENTRIES: u64 = 1_024;
 
-/// What is shown of a client that has gone.
+/// The awareness state of a client that has left.
 const GONE: &str = "null";
 
-/// Most bytes of a client's number, its clock, and the length of its state. The number of clients takes as few.
+/// Maximum encoded size of an entry's client id, clock and state length. Also bounds the size of the entry count.
 const MAX_BYTES_AROUND: usize = 24;
-/// Most bytes of others' states that are kept for an editor that asks. Stock editors do not ask, and each keeps its own.
+/// Maximum total size of other clients' states kept for awareness queries. Standard editors never query, and each
+/// editor has its own copy.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
-/// One client's state, as JSON; `null` when it has gone. Of two the higher clock is the newer.
+/// One client's awareness state as JSON, or `null` if the client has left. A higher clock means a newer state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub client: u64,
@@ -38,7 +39,7 @@ impl Entry {
         self.state == GONE
     }
 
-    /// Whether it says something new to who knows `known`. As in y-protocols: at the same clock only that it has gone.
+    /// True if this entry supersedes `known`. As in y-protocols, at an equal clock only a removal does.
     fn is_news(&self, known: Option<&(u64, String)>) -> bool {
         known.is_none_or(|(clock, state)| {
             self.clock > *clock || (self.clock == *clock && self.has_gone() && state != GONE)
@@ -46,7 +47,7 @@ impl Entry {
     }
 }
 
-/// Reads an awareness update. The states are not looked into.
+/// Decodes an awareness update without parsing the JSON states.
 pub fn decode(update: &[u8]) -> Result<Vec<Entry>, MessageError> {
     let mut reader = Reader::new(update);
     let count = reader.number()?;
@@ -76,21 +77,23 @@ fn encode_all(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
     encode(clients.iter().map(|(client, (clock, state))| (*client, *clock, state.as_str())))
 }
 
-/// What others show, by the source that showed it.
+/// The awareness states of other clients, tracked by the source that published them.
 #[derive(Debug, Default)]
 pub struct Heard {
-    /// With an empty state where it would be too much to keep.
+    /// Clock and state of each client. The state is empty if keeping it would exceed `MAX_KEPT_BYTES`.
     clients: BTreeMap<u64, (u64, String)>,
-    /// Bytes of the states.
+    /// Total size of the stored states.
     kept_bytes: usize,
-    /// The clients that a source showed last.
+    /// The clients in each source's latest update.
     sources: BTreeMap<u64, Vec<u64>>,
 }
 
 impl Heard {
-    /// A source's newest awareness, empty when it has gone. Returns what the editor must be told; none if nothing.
+    /// Applies a source's newest awareness payload, which is empty if the source has left. Returns the update for the
+    /// editor, if any.
     pub fn hear(&mut self, source: u64, payload: &[u8]) -> Option<Vec<u8>> {
-        // What is no awareness of y-protocols came from a program that uses another form; an editor cannot show it.
+        // Ignore a payload that is not in the y-protocols format. It comes from another kind of client, and editors
+        // cannot display it.
         let entries = if payload.is_empty() { Vec::new() } else { decode(payload).ok()? };
         let shows: Vec<u64> = entries.iter().map(|entry| entry.client).collect();
         let before = match shows.is_empty() {
@@ -99,14 +102,14 @@ impl Heard {
         };
         let mut news = BTreeMap::new();
         for client in before.unwrap_or_default().into_iter().filter(|client| !shows.contains(client)) {
-            // Another window may show the same client by now: an editor that came back before its old socket ended.
+            // Another source may now publish the same client, if its editor reconnected before the old socket closed.
             if self.sources.values().any(|shown| shown.contains(&client)) {
                 continue;
             }
             let known = self.clients.remove(&client);
             self.kept_bytes -= known.as_ref().map_or(0, |(_, state)| state.len());
             if let Some((clock, _)) = known.filter(|(_, state)| state != GONE) {
-                // At the same clock it is news as well, so that there is always one to say it with.
+                // If the clock is already at its maximum, the removal is still accepted at an equal clock.
                 news.insert(client, ((clock + 1).min(MAX_NUMBER), GONE.to_owned()));
             }
         }
@@ -127,7 +130,7 @@ impl Heard {
         self.clients.insert(entry.client, (entry.clock, state));
     }
 
-    /// Everything that is shown now and was kept, for an editor that asks.
+    /// Encodes the stored states of all present clients, to answer an awareness query.
     pub fn all(&self) -> Vec<u8> {
         let present = self.clients.iter().filter(|(_, (_, state))| state != GONE && !state.is_empty());
         let present: Vec<_> = present.map(|(client, (clock, state))| (*client, *clock, state.as_str())).collect();
@@ -135,28 +138,30 @@ impl Heard {
     }
 }
 
-/// What this editor shows of its own clients.
+/// The awareness states of this editor's own clients.
 #[derive(Debug, Default)]
 pub struct Shown {
     clients: BTreeMap<u64, (u64, String)>,
-    /// The room is being told; whether there is newer.
+    /// `Some` while an update to the room is in flight, and `Some(true)` if a newer state is waiting.
     telling: Option<bool>,
     reduction: Reduction,
 }
 
-/// Whether the editor has to be told that others see less than it shows.
+/// Tracks if the editor must be notified that its oversized state was reduced.
 #[derive(Debug, Default)]
 enum Reduction {
     #[default]
     Never,
-    /// What others see, for the editor.
+    /// The reduced state, not yet sent to the editor.
     Untold(Vec<u8>),
-    /// Not told again: an application that answers by showing all of it once more would never stop.
+    /// The editor was notified once. Repeating it could loop forever with an application that republishes the full
+    /// state.
     Told,
 }
 
 impl Shown {
-    /// Takes in what the editor sent, without what it only repeats of others. Returns whether the room must be told.
+    /// Applies an awareness update from the editor, ignoring echoes of other clients. Returns true if the room must be
+    /// updated.
     pub fn take(&mut self, update: &[u8], heard: &Heard) -> Result<bool, MessageError> {
         let mut changed = false;
         for entry in decode(update)? {
@@ -165,7 +170,7 @@ impl Shown {
             if !own && (entry.has_gone() || !entry.is_news(heard.clients.get(&entry.client))) {
                 continue;
             }
-            // Sent again at the same clock it still says that the editor is there.
+            // A state resent with the same clock still counts as a heartbeat.
             if known.is_none_or(|(clock, _)| entry.clock >= *clock) {
                 if !own && self.clients.len() as u64 >= MAX_ENTRIES {
                     return Err(MessageError::Entries(MAX_ENTRIES + 1));
@@ -180,8 +185,8 @@ impl Shown {
         Ok(changed)
     }
 
-    /// Returns what others see if that is less than the editor shows; once. It is newer than what the editor has, so the
-    /// editor shows no more than that from then on, unless its application does anew.
+    /// Returns the reduced state for the editor, at most once. Its clock is newer, so the editor adopts it until the
+    /// application sets a new state.
     pub fn take_reduced(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
@@ -190,14 +195,14 @@ impl Shown {
         }
     }
 
-    /// Reduces the largest states if all together are more than a room takes.
+    /// Reduces the largest states if the total exceeds the room's awareness size limit.
     fn fit(&mut self) {
         let bytes = |(_, state): &(u64, String)| state.len() + MAX_BYTES_AROUND;
         let total = MAX_BYTES_AROUND + self.clients.values().map(bytes).sum::<usize>();
         if total <= MAX_AWARENESS_BYTES {
             return;
         }
-        // Of 1,024 clients each has a share of 39 bytes.
+        // With the maximum of 1,024 clients, each gets 39 bytes.
         let share = (MAX_AWARENESS_BYTES - MAX_BYTES_AROUND) / self.clients.len() - MAX_BYTES_AROUND;
         let mut reduced = Vec::new();
         for (client, (clock, state)) in &mut self.clients {
@@ -211,7 +216,8 @@ impl Shown {
         }
     }
 
-    /// What the room is to be told now: one message at a time, then the newest.
+    /// Returns the payload to send to the room. If a send is in flight, returns `None` and notes that a newer state is
+    /// waiting.
     pub fn tell(&mut self) -> Option<Vec<u8>> {
         if let Some(newer) = &mut self.telling {
             *newer = true;
@@ -221,12 +227,12 @@ impl Shown {
         Some(self.payload())
     }
 
-    /// The room was told. Returns whether there is newer.
+    /// Records the room's reply. Returns true if a newer state is waiting to be sent.
     pub fn answered(&mut self) -> bool {
         self.telling.take() == Some(true)
     }
 
-    /// What the room is told; empty when nobody is there any more.
+    /// Encodes the payload for the room. Empty if all of this editor's clients have left.
     pub fn payload(&self) -> Vec<u8> {
         if self.clients.values().all(|(_, state)| state == GONE) { Vec::new() } else { encode_all(&self.clients) }
     }
@@ -276,7 +282,7 @@ mod tests {
         assert_eq!(told(heard.hear(2, &[])), [(7, 3, "null".to_owned())]);
     }
 
-    /// An editor that reads a number above it gives up its connection.
+    /// An editor drops its connection if it reads a number above `MAX_NUMBER`.
     #[test]
     fn a_clock_as_high_as_may_be_is_not_counted_on() {
         let mut heard = Heard::default();

@@ -1,11 +1,11 @@
-//! Why a WebSocket is closed, as its close code says it.
+//! Defines the WebSocket close codes that the gateway sends.
 //!
-//! Codes from 4400 to 4499 stand for the HTTP status of the same last digits. y-websocket 3.1 and later do not reconnect
-//! after them ([`Close::is_final`]). Earlier releases ignore the code and reconnect at once.
+//! Codes 4400 to 4499 correspond to the HTTP status with the same last three digits. y-websocket 3.1 and later do not
+//! reconnect after these codes ([`Close::is_final`]). Earlier releases ignore the code and reconnect at once.
 
 use tonic::Code;
 
-/// A close code and a reason for people.
+/// A WebSocket close code and a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Close {
     pub code: u16,
@@ -13,28 +13,29 @@ pub struct Close {
 }
 
 impl Close {
-    /// The editor's request is no request.
+    /// The editor's request is malformed.
     pub const MALFORMED: u16 = 4400;
-    /// The token is missing, not valid, or over.
+    /// The token is missing, invalid or expired.
     pub const UNAUTHENTICATED: u16 = 4401;
-    /// The token does not allow it.
+    /// The token does not grant the required permission.
     pub const FORBIDDEN: u16 = 4403;
-    /// There is no such room or document, or not any more.
+    /// The room or document does not exist or was deleted.
     pub const NOT_FOUND: u16 = 4404;
-    /// Nothing was said in time.
+    /// The editor did not send a valid token in time.
     pub const SILENT: u16 = 4408;
-    /// A message is over a limit. Not 1009, on which y-websocket would bring the same message again, for ever.
+    /// A message exceeds a size limit. The standard code 1009 is avoided, because y-websocket would then resend the
+    /// message forever.
     pub const TOO_LARGE: u16 = 4413;
-    /// The connection begins anew, as the code of Hocuspocus for that says.
+    /// Hocuspocus's "reset connection" code, which makes the provider reconnect.
     pub const RESET: u16 = 4205;
-    /// A fault of ours.
+    /// An internal server error.
     pub const INTERNAL: u16 = 1011;
-    /// This gateway goes away; another, or its successor, takes the editor.
+    /// This gateway is shutting down. The editor should reconnect to another gateway or to the restarted one.
     pub const RESTART: u16 = 1012;
-    /// Not now.
+    /// A temporary failure. The editor should retry later.
     pub const TRY_AGAIN: u16 = 1013;
 
-    /// Most bytes of a reason: a control frame of a WebSocket holds 125, of which two are the code.
+    /// Maximum length of a reason. A WebSocket control frame holds 125 bytes, two of which are the code.
     const MAX_REASON_BYTES: usize = 123;
 
     pub fn new(code: u16, reason: impl Into<String>) -> Close {
@@ -44,12 +45,12 @@ impl Close {
         Close { code, reason }
     }
 
-    /// True when reconnecting with the same address and token changes nothing.
+    /// True if reconnecting with the same URL and token cannot succeed.
     pub fn is_final(&self) -> bool {
         (4400..4500).contains(&self.code)
     }
 
-    /// What a refusal of the session or of its subscription means to an editor.
+    /// Maps the gRPC error of a session or subscription to a close code.
     pub fn of(code: Code, message: &str) -> Close {
         let number = match code {
             Code::InvalidArgument | Code::OutOfRange => Self::MALFORMED,

@@ -1,33 +1,33 @@
-//! One editor with one document open.
+//! State machine that translates between one editor's messages and the session frames for one document.
 //!
 //! ```text
-//! editor                         this                           room
-//!   step 1 (what it has) ───────► Subscribe ──────────────────►
-//!   update, update … ◄─────────── what it lacks ◄──────────────
+//! editor                         gateway                        room
+//!   step 1 (state vector) ──────► Subscribe ──────────────────►
+//!   update, update … ◄─────────── missing updates ◄────────────
 //!   step 2 (empty), step 1 ◄───── Live, with the room's vector ◄
-//!   step 2 (what we lack) ──────► PushUpdate … ────────────────►
-//!   update ─────────────────────► PushUpdate ──────────────────►  durable, then told to the others
+//!   step 2 (missing updates) ───► PushUpdate … ────────────────►
+//!   update ─────────────────────► PushUpdate ──────────────────►  persisted, then broadcast
 //! ```
 //!
-//! What an editor sends before it has answered our step 1 is in that answer too, and may build on something that is only
-//! there: it is passed over. The same when an update is refused because the room lacks what it builds on (`NEED_SYNC`): the
-//! editor is asked again for all that the room lacks. An editor holds what was not taken, and brings it when it comes back.
+//! Updates that the editor sends before it answers our step 1 are ignored: its answer repeats them, and may contain
+//! their dependencies. Likewise, when the room rejects an update for missing dependencies (`NEED_SYNC`), the editor
+//! gets a new step 1. An editor keeps its unsaved changes and resends them when it reconnects.
 //!
-//! Each part of what an editor sends is judged by itself ([`accept`](mod@conclave_document::accept)):
+//! Each part of an editor's update is checked separately ([`accept`](mod@conclave_document::accept)):
 //!
-//! - What can never be stored, such as a picture that is too large, is left out. The editor is told once which part it was,
-//!   and sent the deletion that makes its document equal to the room's.
-//! - What builds on changes that the editor lacks itself waits. Once others have brought them, the editor is asked again.
-//! - What the room refuses because it is full may be taken later: the editor is asked again once it has deleted something
-//!   ([`refusal`]).
-//! - A value that is too large only for hosts of an earlier version is held by the editor, with all that follows it, until
-//!   they are upgraded.
+//! - A part that can never be stored, such as an oversized picture, is left out. The editor is notified once, and gets
+//!   a deletion that makes its document match the room's.
+//! - A part that depends on changes which the editor itself is missing is deferred. The editor gets a new step 1 once
+//!   other clients have delivered those changes.
+//! - A part that the room rejects because the document is full may fit later. The editor gets a new step 1 after it
+//!   deletes something ([`refusal`]).
+//! - A value that is too large only for older hosts stays in the editor, with all later changes, until the hosts are
+//!   upgraded.
 //!
-//! A provider counts as synced with our step 2. So what the editor lacks comes before it, in messages of a size that also a
-//! slow line carries in time ([`news`]), and step 2 itself is empty.
+//! A provider considers itself synced when it receives our step 2. The missing updates are therefore sent before an
+//! empty step 2, in messages small enough for a slow connection ([`news`]).
 //!
-//! Updates that come together go on together, both ways: the room gets one push for what was typed while its owner was
-//! busy, the editor one message for what the room told of at once.
+//! Updates that arrive together are batched in both directions: one push to the room, or one message to the editor.
 
 mod news;
 mod pushes;
@@ -55,7 +55,7 @@ use news::News;
 use pushes::{Origin, Pushes};
 use refusal::Refusal;
 
-/// The subscriptions of the session.
+/// Subscription numbers within the session.
 const DOCUMENT: u64 = 1;
 const STATELESS: u64 = 2;
 
@@ -63,44 +63,45 @@ const STATELESS: u64 = 2;
 const STATELESS_TYPE: &str = "hocuspocus.stateless";
 const STATELESS_DOCUMENT: &str = "document";
 
-/// Most bytes of updates that go on as one: so few cannot name more clients than an update may.
+/// Maximum size of a merged update. At this size it cannot exceed the limit on clients per update.
 const MAX_GATHERED_BYTES: usize = 2 * MAX_UPDATE_CLIENTS;
-/// Times that an editor is asked for what the room lacks without bringing it. Once is usual, after a refusal twice.
+/// Maximum number of sync requests that do not yield the missing updates. Normally one is needed, or two after a
+/// rejection.
 const MAX_ASKED: u32 = 8;
 
-/// What is opened, and for whom.
+/// The document to open, and the editor's protocol and permissions.
 #[derive(Debug, Clone)]
 pub struct EditorOptions {
     pub dialect: Dialect,
-    /// `rooms/{room}`.
+    /// The room's resource name, `rooms/{room}`.
     pub room: String,
-    /// The document's path in it.
+    /// The document's path within the room.
     pub document: String,
-    /// Whether a missing document is made; none for the room's default.
+    /// True to create the document if it is missing. `None` uses the room's default.
     pub create: Option<bool>,
-    /// The token does not allow to edit.
+    /// True if the token does not allow editing.
     pub read_only: bool,
 }
 
-/// What is to be done, in order.
+/// The frames and messages that the caller must send, in order.
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub to_room: Vec<ClientFrame>,
     pub to_editor: Vec<Vec<u8>>,
-    /// The document is closed; nothing follows.
+    /// Set when the document must be closed. No further output follows.
     pub close: Option<Close>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The editor has not said yet what it has.
+    /// The editor has not sent its state vector yet.
     Begun,
     Opening,
-    /// The editor has all that the room has.
+    /// The editor has caught up with the room.
     Live,
 }
 
-/// What a frame that is not a push was for.
+/// The purpose of a pending request other than a push.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Document,
@@ -109,7 +110,7 @@ enum Asked {
     Stateless,
 }
 
-/// See the module's documentation.
+/// The protocol state of one editor with one open document. See the module documentation.
 #[derive(Debug)]
 pub struct Editor {
     options: EditorOptions,
@@ -119,18 +120,18 @@ pub struct Editor {
     sequence: u64,
     asked: HashMap<u64, Asked>,
     pushes: Pushes,
-    /// The editor was asked for what the room lacks and has not answered: how many of its messages the answer stands for.
+    /// `Some` while waiting for the editor's step 2. Holds the number of editor messages that this step 2 will cover.
     awaited: Option<u64>,
     times_asked: u32,
-    /// An update was refused for good, and so is what builds on it.
+    /// Set after the room rejected an update with a non-retryable error. Dependent updates are rejected too.
     refused: Option<Refusal>,
-    /// The refusal that the editor was told last: it is not said again with each keystroke.
+    /// The last rejection reason sent to the editor, so that it is not repeated on each keystroke.
     told: Option<String>,
     /// The clocks that the room is known to have, once the document is open.
     room: Clocks,
-    /// What the editor's last answer lacked.
+    /// Missing dependencies of the editor's last step 2.
     missing: Vec<RequiredClock>,
-    /// Most bytes of an update, as the host says it. Less while some hosts are of an earlier version.
+    /// Maximum update size, as reported by the host. Lower while some hosts run an older version.
     max_update_bytes: usize,
     news: News,
     heard: Heard,
@@ -138,7 +139,7 @@ pub struct Editor {
 }
 
 impl Editor {
-    /// Opens a session in the room. The document is opened once the editor says what it has.
+    /// Opens a session in the room. The document is subscribed to once the editor sends its state vector.
     pub fn open(options: EditorOptions, out: &mut Outputs) -> Editor {
         let hello = Hello { room: options.room.clone(), ..Default::default() };
         out.to_room.push(ClientFrame { body: Some(Request::Hello(hello)), ..Default::default() });
@@ -168,12 +169,13 @@ impl Editor {
         editor
     }
 
-    /// Whether it may be told more by the editor now. If not, it has to be settled, and then perhaps the room to answer.
+    /// True if more editor messages can be accepted. If false, call `settle` and, if needed, wait for the room's
+    /// replies.
     pub fn is_ready(&self) -> bool {
         self.pushes.is_ready()
     }
 
-    /// Takes in what the editor says. Some of it waits for [`settle`](Self::settle).
+    /// Handles a message from the editor. Some output is deferred until [`settle`](Self::settle).
     pub fn hear(&mut self, message: Message<'_>, out: &mut Outputs) {
         if !matches!(message, Message::Update(_)) {
             self.push_typed(out);
@@ -198,12 +200,12 @@ impl Editor {
             },
             Message::QueryAwareness => out.to_editor.push(self.options.dialect.awareness(&self.heard.all())),
             Message::Stateless(payload) => self.say(payload, out),
-            // Of the connection, or said before it was opened.
+            // The socket layer handles these messages.
             Message::Token(_) | Message::Close | Message::Ping | Message::Pong => {}
         }
     }
 
-    /// Takes in a frame of the session. Some of it waits for [`settle`](Self::settle).
+    /// Handles a frame from the session. Some output is deferred until [`settle`](Self::settle).
     pub fn take(&mut self, frame: ServerFrame, out: &mut Outputs) {
         let Some(body) = frame.body else { return };
         if frame.reply_to != 0 {
@@ -225,12 +227,13 @@ impl Editor {
         }
     }
 
-    /// All hosts of the cluster are of the present version. The host of the session may not have said so.
+    /// Restores the full update size limit once all hosts are upgraded. The session's host may not have reported the
+    /// upgrade.
     pub fn set_upgraded(&mut self) {
         self.max_update_bytes = MAX_UPDATE_BYTES;
     }
 
-    /// Signs of life, both ways: editors and hosts take 30 and 45 seconds of silence for a loss.
+    /// Sends keep-alives in both directions. Editors time out after 30 seconds of silence, and hosts after 45.
     pub fn ping(&mut self, out: &mut Outputs) {
         let is_upgraded = self.max_update_bytes == MAX_UPDATE_BYTES;
         self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
@@ -238,17 +241,19 @@ impl Editor {
         let acknowledged = self.pushes.acknowledge();
         out.to_room.push(ClientFrame { acknowledged, body: Some(Request::Ping(Ping {})), ..Default::default() });
         if self.options.dialect == Dialect::YWebsocket {
-            // Awareness of nobody.
+            // An empty awareness update serves as the keep-alive.
             out.to_editor.push(self.options.dialect.awareness(&[0]));
         }
     }
 
-    /// So much is to be told that [`settle`](Self::settle) may take a tenth of a second.
+    /// True if the updates queued for the editor are so large that [`settle`](Self::settle) may take a tenth of a
+    /// second.
     pub fn has_much_to_tell(&self) -> bool {
         self.news.is_large()
     }
 
-    /// Everything that came together has been taken in. Says what has been answered, if no frame has said it for long.
+    /// Flushes the batched updates in both directions, and sends an acknowledgement if one is due. Call it after each
+    /// batch of input.
     pub fn settle(&mut self, out: &mut Outputs) {
         self.push_typed(out);
         self.tell_updates(out);
@@ -259,7 +264,7 @@ impl Editor {
     }
 
     fn bring_up_to_date(&mut self, vector: &[u8], out: &mut Outputs) {
-        // Hocuspocus counts it as a change, until what it answers our step 1 is durable.
+        // Hocuspocus counts its step 1 as an unsynced change until its answer to our step 1 is durable.
         *self.awaited.get_or_insert(0) += 1;
         match self.phase {
             Phase::Begun => {
@@ -273,7 +278,7 @@ impl Editor {
                 self.subscribe(DOCUMENT, Asked::Document, subscribe, out);
             }
             Phase::Opening => {}
-            // It was sent everything already.
+            // The editor has already received all updates.
             Phase::Live => {
                 out.to_editor.push(self.options.dialect.sync_step_2(&EMPTY_UPDATE));
                 self.times_asked = 0;
@@ -282,7 +287,7 @@ impl Editor {
         }
     }
 
-    /// Asks the editor for what the room lacks.
+    /// Sends sync step 1 to request the updates that the room is missing.
     fn ask(&mut self, out: &mut Outputs) {
         self.times_asked += 1;
         if self.times_asked > MAX_ASKED {
@@ -293,9 +298,9 @@ impl Editor {
         out.to_editor.push(self.options.dialect.sync_step_1(&encode_state_vector(&self.room)));
     }
 
-    /// Asks for what was refused, if its turn has come.
+    /// Requests the rejected updates again if a retry is due.
     fn ask_once_more(&mut self, out: &mut Outputs) {
-        // Who was asked already brings all of it.
+        // If a step 1 is already outstanding, its answer will include the rejected updates.
         if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_turn) {
             self.times_asked = 0;
             self.ask(out);
@@ -324,7 +329,7 @@ impl Editor {
                     close(&status, out);
                 }
             }
-            // Who may not listen is not told what others say.
+            // If this subscription is denied, the editor simply gets no stateless messages.
             Some(Asked::Listening) => {}
             Some(Asked::Awareness) => {
                 self.deny(refusal, out);
@@ -340,7 +345,7 @@ impl Editor {
         match event.kind {
             Some(Kind::DocumentUpdate(update)) => self.news.take(update),
             Some(Kind::DocumentAwareness(awareness)) => {
-                // A cursor stands in text that the editor has to know.
+                // Send pending updates first, because a cursor may refer to their text.
                 self.tell_updates(out);
                 let news = self.heard.hear(awareness.source, &awareness.payload);
                 out.to_editor.extend(news.map(|news| self.options.dialect.awareness(&news)));
@@ -367,7 +372,7 @@ impl Editor {
         }
     }
 
-    /// Asks for what lay behind a hole that others have filled by now.
+    /// Requests the deferred updates again once other clients have filled a clock gap that they depend on.
     fn ask_for_the_rest(&mut self, out: &mut Outputs) {
         let is_missing =
             |required: &RequiredClock| self.room.get(&required.client).is_none_or(|clock| *clock < required.clock);
@@ -380,14 +385,14 @@ impl Editor {
 
     fn take_live(&mut self, live: Live, out: &mut Outputs) {
         self.tell_updates(out);
-        // A later one may have been read before what was pushed and answered since.
+        // Merge by maximum, because a later `Live` may predate pushes that were confirmed since.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
             let known = self.room.entry(client).or_default();
             *known = clock.max(*known);
         }
         match self.phase {
             Phase::Live => {
-                // Another host leads, which has forgotten where everybody was.
+                // A new leader has no awareness states, so publish this editor's state again.
                 if !self.shown.payload().is_empty() {
                     self.show(out);
                 }
@@ -400,7 +405,7 @@ impl Editor {
         }
     }
 
-    /// Shows the room where the editor's user is.
+    /// Publishes the editor's awareness state to the room.
     fn show(&mut self, out: &mut Outputs) {
         if let Some(payload) = self.shown.tell() {
             let request = SendAwarenessRequest { name: self.name.clone(), payload: payload.into() };
@@ -408,7 +413,7 @@ impl Editor {
         }
     }
 
-    /// Tells the editor that others see less of its user than it shows.
+    /// Notifies the editor that its awareness state was reduced to fit the size limit.
     fn tell_reduced(&mut self, out: &mut Outputs) {
         if let Some(reduced) = self.shown.take_reduced() {
             let reason = format!("awareness over {MAX_AWARENESS_BYTES} bytes is shown without its largest values");

@@ -1,11 +1,11 @@
-//! What stock Yjs editors say over a WebSocket, and what that means to a room.
+//! Translates between the WebSocket protocols of standard Yjs editors and Conclave session frames.
 //!
-//! `y-websocket` and Hocuspocus speak the same y-protocols (sync, awareness), Hocuspocus with a document's name before
-//! each message and a few kinds of its own. [`message`] is their grammar; [`Editor`] turns one editor's messages into
-//! frames of a session and the session's frames into messages for the editor.
+//! `y-websocket` and Hocuspocus both use y-protocols (sync, awareness). Hocuspocus prefixes each message with a
+//! document name and adds a few message kinds. [`message`] encodes and decodes the messages, and [`Editor`] translates
+//! them to and from session frames.
 //!
-//! Nothing here waits, reads a clock or owns a socket: who does hands in what came and carries out what is returned. This
-//! crate must not know sockets, tokens, hosts or storage.
+//! This crate is sans-I/O: the caller passes in the input and sends the returned output. It must not depend on clocks,
+//! sockets, tokens, hosts or storage.
 
 pub mod awareness;
 pub mod close;

@@ -1,11 +1,11 @@
-//! Numbers, byte strings and texts as lib0 writes them, which is what Yjs is made with.
+//! Encodes and decodes numbers, byte strings and text in the format of lib0, the encoding library of Yjs.
 
 use crate::MessageError;
 
-/// What JavaScript counts exactly.
+/// JavaScript's maximum safe integer.
 pub const MAX_NUMBER: u64 = (1 << 53) - 1;
 
-/// Reads a message from its start. Nothing is reserved by a length that the message itself declares.
+/// Reads a message sequentially. Never allocates based on a length declared in the message.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -16,7 +16,7 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes }
     }
 
-    /// Seven bits a byte, the lowest first; at most [`MAX_NUMBER`].
+    /// Reads a varint (seven bits per byte, least significant first) of at most [`MAX_NUMBER`].
     pub fn number(&mut self) -> Result<u64, MessageError> {
         let mut number = 0_u64;
         for (index, byte) in self.rest.iter().enumerate().take(8) {
@@ -29,7 +29,7 @@ impl<'a> Reader<'a> {
         Err(if self.rest.len() < 8 { MessageError::Truncated } else { MessageError::Number })
     }
 
-    /// A length and so many bytes.
+    /// Reads a length-prefixed byte string.
     pub fn bytes(&mut self) -> Result<&'a [u8], MessageError> {
         let length = usize::try_from(self.number()?).map_err(|_| MessageError::Truncated)?;
         let (bytes, rest) = self.rest.split_at_checked(length).ok_or(MessageError::Truncated)?;
@@ -37,13 +37,13 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// A length in bytes and so much UTF-8.
+    /// Reads a length-prefixed UTF-8 string.
     pub fn text(&mut self) -> Result<&'a str, MessageError> {
         std::str::from_utf8(self.bytes()?).map_err(|_| MessageError::Text)
     }
 }
 
-/// Appends what [`Reader`] reads.
+/// Appends values in the format that [`Reader`] reads.
 pub trait Write {
     fn put_number(&mut self, number: u64);
     fn put_bytes(&mut self, bytes: &[u8]);

@@ -1,8 +1,8 @@
-//! The messages of y-protocols (sync, awareness, auth) and of Hocuspocus, and the two ways in which they are wrapped.
+//! Encodes and decodes y-protocols messages (sync, awareness, auth) in the y-websocket and Hocuspocus formats.
 //!
-//! y-websocket: a kind and its content. Hocuspocus: the document's name, then the same, and more kinds. Sources:
-//! y-protocols 1.0 `sync.js`, `awareness.js`, `auth.js`; y-websocket 3.1; @hocuspocus/provider 4.8 `types.ts`. What
-//! earlier releases of that provider do not know is in [`Provider`](crate::Provider).
+//! A y-websocket message is a kind followed by its content. Hocuspocus adds the document's name in front and defines
+//! more kinds. Sources: y-protocols 1.0 `sync.js`, `awareness.js`, `auth.js`; y-websocket 3.1; @hocuspocus/provider 4.8
+//! `types.ts`. [`Provider`](crate::Provider) handles the differences of earlier provider releases.
 
 use crate::lib0::{Reader, Write};
 
@@ -27,7 +27,7 @@ mod sync {
     pub const UPDATE: u64 = 2;
 }
 
-/// What auth messages of Hocuspocus say.
+/// Kinds of Hocuspocus auth messages.
 mod auth {
     pub const TOKEN: u64 = 0;
     pub const DENIED: u64 = 1;
@@ -37,7 +37,7 @@ mod auth {
 /// The only auth message of y-protocols.
 const Y_AUTH_DENIED: u64 = 0;
 
-/// A ping of a whole socket, which has no name before it.
+/// The Hocuspocus ping for a whole socket. It has no document name prefix.
 pub const PING: u8 = kind::PING as u8;
 /// Answers [`PING`].
 pub const PONG: u8 = kind::PONG as u8;
@@ -45,7 +45,7 @@ pub const PONG: u8 = kind::PONG as u8;
 /// An update that changes nothing: no clients, no deletions.
 pub const EMPTY_UPDATE: [u8; 2] = [0, 0];
 
-/// Why bytes are no message.
+/// The reason why a message could not be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
     #[error("the message ends early")]
@@ -64,30 +64,30 @@ pub enum MessageError {
     Entries(u64),
 }
 
-/// What opens a document of Hocuspocus.
+/// The contents of a Hocuspocus token message, which opens a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Credentials<'a> {
     pub token: &'a str,
-    /// Version of the provider, which 4.0.0 and later send.
+    /// The provider's version. Only 4.0.0 and later send it.
     pub version: Option<&'a str>,
 }
 
-/// What an editor says.
+/// A message from an editor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Message<'a> {
-    /// What it has, as a state vector; asks for the rest.
+    /// The editor's state vector, which requests the updates that the editor is missing.
     SyncStep1(&'a [u8]),
-    /// What it thinks we lack.
+    /// The updates that the server is missing, in reply to the server's step 1.
     SyncStep2(&'a [u8]),
     Update(&'a [u8]),
-    /// Where its user is, and who else it has heard of.
+    /// An awareness update with the editor's own state and, possibly, echoed states of other clients.
     Awareness(&'a [u8]),
     QueryAwareness,
     /// Hocuspocus: the token to open the document with.
     Token(Credentials<'a>),
-    /// Hocuspocus: a text of the application, for everybody else who has the document open.
+    /// Hocuspocus: an application-defined string for all other editors of the document.
     Stateless(&'a str),
-    /// Hocuspocus: it is done with the document; others may use the socket.
+    /// Hocuspocus: the editor closes this document. Other documents may keep using the socket.
     Close,
     Ping,
     Pong,
@@ -110,7 +110,7 @@ impl<'a> Message<'a> {
         Ok((reader.text()?, Self::read_on(&mut reader)?))
     }
 
-    // What follows a message that is whole is passed over, as by the editors: later versions may add to one.
+    // Trailing bytes are ignored, as editors do, because later protocol versions may append fields.
     fn read_on(reader: &mut Reader<'a>) -> Result<Message<'a>, MessageError> {
         Ok(match reader.number()? {
             kind::SYNC => match reader.number()? {
@@ -137,11 +137,11 @@ impl<'a> Message<'a> {
     }
 }
 
-/// How an editor wraps its messages, and ours to it.
+/// The message format that an editor uses, in both directions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dialect {
     YWebsocket,
-    /// The document's name as the editor says it.
+    /// Each message is prefixed with `name`, the document name that the editor sent.
     Hocuspocus {
         name: String,
     },
@@ -166,13 +166,14 @@ impl Dialect {
         bytes
     }
 
-    /// Something of the editor's was refused, and why; the document stays open. None for Hocuspocus: its only message with
-    /// a reason is [`denied`](Self::denied), on which applications log their users out.
+    /// Encodes a rejection that leaves the document open. Returns `None` for Hocuspocus: its only message with a reason
+    /// is [`denied`](Self::denied), which makes applications log their users out.
     pub fn refused(&self, reason: &str) -> Option<Vec<u8>> {
         matches!(self, Dialect::YWebsocket).then(|| self.denied(reason))
     }
 
-    /// The token is not good, or not any more. On this, applications with Hocuspocus log their users out.
+    /// Encodes a permission-denied message, used for an invalid or expired token. Hocuspocus applications log their
+    /// users out when they receive it.
     pub fn denied(&self, reason: &str) -> Vec<u8> {
         let mut bytes = self.begin(kind::AUTH, reason.len());
         bytes.put_number(match self {
@@ -183,7 +184,8 @@ impl Dialect {
         bytes
     }
 
-    /// Hocuspocus: the token is good; nothing for y-websocket, whose token came with the address.
+    /// Encodes the Hocuspocus message that confirms a valid token. Returns `None` for y-websocket, which sends its
+    /// token in the URL.
     pub fn authenticated(&self, read_only: bool) -> Option<Vec<u8>> {
         let mut bytes = self.begin_own(kind::AUTH)?;
         bytes.put_number(auth::AUTHENTICATED);
@@ -191,22 +193,22 @@ impl Dialect {
         Some(bytes)
     }
 
-    /// Hocuspocus: one step 2 or update is durable, or was refused.
+    /// Encodes the Hocuspocus message that reports one step 2 or update as durable or as rejected.
     pub fn sync_status(&self, durable: bool) -> Option<Vec<u8>> {
         let mut bytes = self.begin_own(kind::SYNC_STATUS)?;
-        // A signed number of lib0, of which 0 and 1 are written as themselves.
+        // The status is a lib0 signed varint, in which 0 and 1 encode as themselves.
         bytes.push(u8::from(durable));
         Some(bytes)
     }
 
-    /// Hocuspocus: what another editor said.
+    /// Encodes a Hocuspocus stateless (application-defined) message.
     pub fn stateless(&self, payload: &str) -> Option<Vec<u8>> {
         let mut bytes = self.begin_own(kind::STATELESS)?;
         bytes.put_text(payload);
         Some(bytes)
     }
 
-    /// Hocuspocus: the document is closed, the socket is not.
+    /// Encodes the Hocuspocus message that closes one document and leaves the socket open.
     pub fn close(&self, reason: &str) -> Option<Vec<u8>> {
         let mut bytes = self.begin_own(kind::CLOSE)?;
         bytes.put_text(reason);
@@ -234,7 +236,7 @@ impl Dialect {
         bytes
     }
 
-    /// A kind that only Hocuspocus has.
+    /// Starts a message of a Hocuspocus-only kind. Returns `None` for y-websocket.
     fn begin_own(&self, kind: u64) -> Option<Vec<u8>> {
         matches!(self, Dialect::Hocuspocus { .. }).then(|| self.begin(kind, 0))
     }

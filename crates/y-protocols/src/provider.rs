@@ -1,7 +1,8 @@
-//! Releases of `@hocuspocus/provider`, where a server must tell them apart.
+//! Handles the differences between releases of `@hocuspocus/provider`.
 //!
-//! Releases 2 and 3 cannot be told apart, so both get only what 2 understands. Sources: `HocuspocusProviderWebsocket.ts`,
-//! `HocuspocusProvider.ts` and `MessageReceiver.ts` of 2.15.3, 3.4.4, 4.0.0 and 4.8.0.
+//! The server cannot distinguish releases 2 and 3, so both get only the messages that release 2 understands. Sources:
+//! `HocuspocusProviderWebsocket.ts`, `HocuspocusProvider.ts` and `MessageReceiver.ts` of 2.15.3, 3.4.4, 4.0.0 and
+//! 4.8.0.
 
 use crate::message::PING;
 use crate::{Close, Dialect};
@@ -9,10 +10,10 @@ use crate::{Close, Dialect};
 /// Release of the provider at the other end of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Provider {
-    /// 2 or 3, which send no version, or a provider that has not sent a token yet.
+    /// Release 2 or 3, which send no version, or a provider that has not sent a token yet.
     #[default]
     Unversioned,
-    /// 4 or later.
+    /// Release 4 or later.
     Versioned,
 }
 
@@ -26,8 +27,8 @@ impl Provider {
     pub fn keep_alive(self) -> Vec<u8> {
         match self {
             Provider::Versioned => vec![PING],
-            // 2 and 3 throw an exception on a ping. They ignore messages for documents that they do not have open, and
-            // no document has an empty name.
+            // Releases 2 and 3 throw an exception on a ping. They ignore messages for documents that are not open, so
+            // send one for the empty name, which no document has.
             Provider::Unversioned => Dialect::Hocuspocus { name: String::new() }.awareness(&[0]),
         }
     }
@@ -36,7 +37,7 @@ impl Provider {
     pub fn close_document(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
         let denied = || document.denied(&close.reason);
         match self {
-            // 2 throws an exception on `CLOSE`.
+            // Release 2 throws an exception on `CLOSE`.
             Provider::Unversioned => vec![denied()],
             Provider::Versioned => {
                 let is_denied = close.code == Close::FORBIDDEN;
@@ -45,10 +46,10 @@ impl Provider {
         }
     }
 
-    /// Returns the close of a whole socket that lets the provider reconnect. It asks for a newer token then.
+    /// Adjusts a socket's close code so that the provider reconnects, and thereby fetches a new token.
     pub fn close_socket(self, close: Close) -> Close {
         match (self, close.code) {
-            // On these codes 2 stays offline for good.
+            // Release 2 never reconnects after these codes.
             (Provider::Unversioned, Close::UNAUTHENTICATED | Close::FORBIDDEN) => Close { code: Close::RESET, ..close },
             _ => close,
         }

@@ -1,20 +1,20 @@
-//! Reduces awareness states that are larger than a room takes.
+//! Shrinks awareness states that exceed the room's size limit.
 //!
-//! A state is an object of the application: usually a user's name, colour and selection, sometimes a picture. The largest
-//! values are left out until the rest fits, so that the others still see who is there, and where.
+//! A state is an application-defined object: usually a user's name, colour and selection, sometimes a picture. The
+//! largest values are removed until the rest fits, so other users still see the user's presence and cursor.
 
 use serde_json::Value;
 
-/// A state that says only that its client is there.
+/// The minimal state, which only shows that the client is present.
 const PRESENT: &str = "{}";
 
-/// Returns the state without its largest values, in at most `max` bytes, which are at least 2.
+/// Removes the state's largest values until it fits in `max` bytes. `max` must be at least 2.
 pub fn reduce(state: &str, max: usize) -> String {
     let reduced = serde_json::from_str(state).ok().map(|state| without_largest(state, max).to_string());
     reduced.filter(|reduced| reduced.len() <= max).unwrap_or_else(|| PRESENT.to_owned())
 }
 
-/// Fields of objects in objects are told apart; a list is left out as a whole.
+/// Removes the largest values. Fields of nested objects are removed individually, and an array is removed as a whole.
 fn without_largest(mut state: Value, max: usize) -> Value {
     let mut sizes = Vec::new();
     measure(&state, &mut sizes);

@@ -1,5 +1,4 @@
-//! Updates on their way to the editor: put together from their parts, and told in as few messages as say the same, but
-//! for what is large.
+//! Prepares the room's updates for the editor: reassembles their parts, merges small updates and splits large ones.
 
 use bytes::Bytes;
 use conclave_document::{gather, have_all_of, split_around};
@@ -8,23 +7,23 @@ use conclave_types::limits::UPDATE_PART_BYTES;
 
 use super::MAX_GATHERED_BYTES;
 
-/// Most bytes of one message, where it can be cut. A provider that has got no whole message for 30 seconds connects anew
-/// and begins from the start: on a slow line for ever, if a document were one message.
+/// Maximum size of a message to the editor, if the update can be split. A provider that gets no complete message for 30
+/// seconds reconnects and starts over, so one huge message would never arrive over a slow connection.
 const PIECE_BYTES: usize = 256 << 10;
-/// Most bytes of what an editor was told that are kept until it answers.
+/// Maximum size of the sent updates that are kept until the editor's step 2 arrives.
 const MAX_KEPT_BYTES: usize = 2 << 20;
 
-/// See the module's documentation.
+/// Buffer for the updates to send to the editor. See the module documentation.
 #[derive(Debug)]
 pub struct News {
-    /// An update of which not all parts have come.
+    /// The parts received so far of an incomplete update.
     parts: Vec<u8>,
     waiting: Vec<Bytes>,
-    /// What the editor was told before it answered; none once that does not matter, or is too much to keep.
+    /// Updates sent to the editor before its step 2. `None` after step 2, or if they exceed `MAX_KEPT_BYTES`.
     kept: Option<Kept>,
 }
 
-/// What an editor knows from us.
+/// Updates that were sent to the editor, kept to detect a redundant step 2.
 #[derive(Debug, Default)]
 pub struct Kept {
     updates: Vec<Bytes>,
@@ -36,7 +35,7 @@ impl News {
         News { parts: Vec::new(), waiting: Vec::new(), kept: Some(Kept::default()) }
     }
 
-    /// Takes in an update or a part of one.
+    /// Adds an update, or one part of an update, from the room.
     pub fn take(&mut self, update: DocumentUpdate) {
         let DocumentUpdate { update, part, more, .. } = update;
         if part == 0 {
@@ -51,12 +50,12 @@ impl News {
         }
     }
 
-    /// Something waits that takes long to cut.
+    /// True if a queued update is so large that splitting it takes long.
     pub fn is_large(&self) -> bool {
         self.waiting.iter().any(|update| update.len() > UPDATE_PART_BYTES)
     }
 
-    /// What the editor is to be told now.
+    /// Takes the queued updates, merged and split into messages for the editor.
     pub fn tell(&mut self) -> Vec<Bytes> {
         let gathered = gather(&self.waiting, MAX_GATHERED_BYTES).into_iter();
         let updates: Vec<Bytes> = gathered.flat_map(|one| pieces(one.update)).collect();
@@ -71,24 +70,24 @@ impl News {
         updates
     }
 
-    /// The editor has answered with all that it has: what it was told before, if that was kept.
+    /// Takes the updates sent before the editor's step 2, if they were kept. Call it when step 2 arrives.
     pub fn answered(&mut self) -> Option<Kept> {
         self.kept.take()
     }
 }
 
-/// An update in pieces that say the same one after the other; none builds on a later one.
+/// Splits a large update into equivalent pieces in causal order.
 fn pieces(update: Bytes) -> Vec<Bytes> {
     if update.len() <= PIECE_BYTES {
         return vec![update];
     }
-    // Documents of more than a million blocks are not cut.
+    // Splitting fails for a document with more than a million blocks, which is then sent whole.
     split_around(&update, PIECE_BYTES).unwrap_or_else(|_| vec![update])
 }
 
 impl Kept {
     pub fn has_all_of(&self, answer: &[u8]) -> bool {
-        // Whoever answers with what cannot be read is told so by the room.
+        // Treat a malformed answer as new, so that validation reports the error later.
         have_all_of(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)
     }
 }

@@ -1,5 +1,5 @@
-//! Updates on their way to the room: put together where they came together, and no more of them than a session may have
-//! open.
+//! Queues the editor's updates for the room, merges those that arrive together, and keeps within the session's
+//! flow-control window.
 
 use std::collections::VecDeque;
 
@@ -13,30 +13,31 @@ use conclave_types::{Clocks, UpdateClocks};
 
 use super::MAX_GATHERED_BYTES;
 
-/// Bytes of a frame beside its update: the document's name, at most 512 bytes, the room's, and numbers.
+/// Allowance for a frame's overhead: the document name (at most 512 bytes), the room name and numeric fields.
 const AROUND_UPDATE: usize = 1_024;
-/// Frames and bytes that may be answered before the room is told that the answers came.
+/// Number and size of answered frames at which an acknowledgement must be sent to the room.
 const MAX_OWED_FRAMES: u64 = 64;
 const MAX_OWED_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES / 4;
-/// Frames and bytes under way: what is owed comes on top.
+/// Limits on in-flight frames and bytes. They leave room in the session's window for answered but unacknowledged
+/// frames.
 const MAX_FRAMES: usize = MAX_UNACKNOWLEDGED_FRAMES - 2 * MAX_OWED_FRAMES as usize;
 const MAX_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES - MAX_OWED_BYTES - UPDATE_PART_BYTES / 4;
 
-/// What an update is to its editor.
+/// The editor messages that an update came from.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin {
-    /// Messages of the editor that it answers for.
+    /// Number of editor messages that this update covers.
     pub messages: u64,
-    /// It has all that the editor has and the room lacked.
+    /// True if the update is a sync step 2, which contains everything that the room was missing.
     pub is_answer: bool,
 }
 
-/// All parts of an update are answered.
+/// The outcome of an update after all its parts were answered.
 #[derive(Debug)]
 pub struct Settled {
     pub origin: Origin,
     pub deletes: bool,
-    /// The first refusal of a part.
+    /// The error of the first rejected part, if any.
     pub refusal: Option<Status>,
 }
 
@@ -44,7 +45,7 @@ pub struct Settled {
 struct Update {
     origin: Origin,
     deletes: bool,
-    /// Parts that wait, and parts that are under way.
+    /// Parts that are not sent yet. `under_way` counts the parts in flight.
     waiting: VecDeque<Bytes>,
     under_way: usize,
     refusal: Option<Status>,
@@ -57,32 +58,33 @@ struct Frame {
     clocks: UpdateClocks,
 }
 
-/// See the module's documentation.
+/// The queue of updates for the room. See the module documentation.
 #[derive(Debug, Default)]
 pub struct Pushes {
-    /// What was typed since the last updates entered, and its bytes.
+    /// Editor updates that are buffered for merging. `typed_bytes` is their total size.
     typed: Vec<Bytes>,
     typed_bytes: usize,
-    /// In order. Only the last ones have parts that wait.
+    /// Unfinished updates, oldest first. Only the newest ones have unsent parts.
     updates: VecDeque<Update>,
-    /// Frames under way, in order.
+    /// In-flight frames, oldest first.
     under_way: VecDeque<Frame>,
     bytes: usize,
     /// The highest sequence up to which every push is answered.
     answered: u64,
-    /// Of what the room does not know yet.
+    /// Size and number of the answered frames that are not yet acknowledged to the room.
     owed_bytes: usize,
     owed_frames: u64,
 }
 
 impl Pushes {
-    /// Keeps what the editor typed until everything that came with it is there.
+    /// Buffers an editor update, to merge it with others that arrive in the same batch.
     pub fn keep(&mut self, update: &[u8]) {
         self.typed_bytes += update.len();
         self.typed.push(Bytes::copy_from_slice(update));
     }
 
-    /// What was kept, in as few updates as say the same. It has still to [`enter`](Self::enter).
+    /// Takes the buffered updates, merged into as few as possible. The caller must still pass them to
+    /// [`enter`](Self::enter).
     pub fn typed(&mut self) -> Vec<Gathered> {
         let gathered = gather(&self.typed, MAX_GATHERED_BYTES);
         self.typed.clear();
@@ -90,24 +92,24 @@ impl Pushes {
         gathered
     }
 
-    /// Takes an update in the parts that are to be pushed, at least one.
+    /// Queues an update, given as one or more parts to push.
     pub fn enter(&mut self, parts: Vec<Bytes>, origin: Origin) {
-        // The last one ends with what is deleted, or with a 0 for nothing.
+        // The last part ends with the delete set, which is a single 0 if it is empty.
         let deletes = parts.last().and_then(|part| part.last()) != Some(&0);
         self.updates.push_back(Update { origin, deletes, waiting: parts.into(), under_way: 0, refusal: None });
     }
 
-    /// Nothing waits and little is kept, so that more may be taken.
+    /// True if more updates can be accepted: no part is waiting to be sent, and the merge buffer is below its limit.
     pub fn is_ready(&self) -> bool {
         self.typed_bytes < MAX_GATHERED_BYTES && self.updates.back().is_none_or(|update| update.waiting.is_empty())
     }
 
-    /// The next part to send, under this sequence; none while as many are under way as may be.
+    /// Returns the next part to send with this sequence number, or `None` if no part is waiting or the window is full.
     pub fn next(&mut self, sequence: u64) -> Option<Bytes> {
         let update = self.updates.iter_mut().rev().take_while(|update| !update.waiting.is_empty()).last()?;
         let bytes = update.waiting.front()?.len() + AROUND_UPDATE;
         let fits = self.under_way.len() < MAX_FRAMES && self.bytes + bytes <= MAX_BYTES;
-        // One frame always passes, however large.
+        // Always allow one frame in flight, however large it is.
         if !fits && !self.under_way.is_empty() {
             return None;
         }
@@ -119,10 +121,10 @@ impl Pushes {
         Some(part)
     }
 
-    /// A push was answered; `room` are the clocks that the room is known to have. Returns its update once all parts are
-    /// answered.
+    /// Records the reply to a push and, on success, advances the room's known clocks in `room`. Returns the update's
+    /// outcome once all its parts are answered.
     pub fn answered(&mut self, sequence: u64, refusal: Option<Status>, room: &mut Clocks) -> Option<Settled> {
-        // Durable frames are answered in their order.
+        // The host answers durable frames in order.
         let Frame { bytes, clocks, .. } = self.under_way.pop_front_if(|first| first.sequence == sequence)?;
         self.bytes -= bytes;
         self.owed_bytes += bytes;
@@ -134,7 +136,8 @@ impl Pushes {
             |status| matches!(reason_of_frame(status), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound));
         match &refusal {
             None => clocks.raise(room),
-            // The editor is asked anew for all of it. Of another refusal the rest may be independent.
+            // Drop the remaining parts, because the editor will be asked to resend them. After other errors they may
+            // still apply.
             Some(status) if update.refusal.is_none() && is_asked_anew(status) => update.waiting.clear(),
             Some(_) => {}
         }
@@ -146,13 +149,13 @@ impl Pushes {
         Some(Settled { origin, deletes, refusal })
     }
 
-    /// What the next frame says is answered.
+    /// Returns the `acknowledged` value for the next frame, and resets the unacknowledged counters.
     pub fn acknowledge(&mut self) -> u64 {
         (self.owed_bytes, self.owed_frames) = (0, 0);
         self.answered
     }
 
-    /// So much was answered without a frame to say it with that one is due.
+    /// True if so many replies are unacknowledged that a separate acknowledgement frame is due.
     pub fn owes_acknowledgement(&self) -> bool {
         self.owed_frames >= MAX_OWED_FRAMES || self.owed_bytes >= MAX_OWED_BYTES
     }

@@ -1,17 +1,17 @@
-//! What the room refused for good, and when the editor is asked for it again.
+//! Tracks updates that the room rejected with a non-retryable error, and decides when to request them again.
 //!
-//! Who is asked for what the room lacks sends the refused with it, so what builds on that is refused for the same reason
-//! instead. But a user takes back what was too much. An editor that has deleted something is asked once more: at once, and
-//! then at most once between two signs of life, since its answer may be as large as a document.
+//! A new sync would only resend the rejected update, so dependent updates are rejected with the same reason instead.
+//! But the user may delete the excess content. After a deletion, the editor is asked to sync again: immediately, and
+//! then at most once per ping interval, because its answer may be as large as the document.
 //!
-//! What a cluster refuses only while it is being upgraded the editor is asked for once that is done.
+//! An update that was rejected only because of an ongoing cluster upgrade is requested again after the upgrade.
 
-/// See the module's documentation.
+/// The retry state of an editor's rejected updates. See the module documentation.
 #[derive(Debug, Default)]
 pub struct Refusal {
-    /// The last one.
+    /// The most recent rejection reason.
     pub reason: String,
-    /// Messages of the editor that were refused. They are durable when an answer is, for it has all of them.
+    /// Number of rejected editor messages. They become durable with the next accepted step 2, which contains them all.
     pub messages: u64,
     may_be_over: bool,
     was_asked: bool,
@@ -24,23 +24,23 @@ impl Refusal {
         self.messages += messages;
     }
 
-    /// The editor has deleted something.
+    /// Records that the editor has deleted something, so a retry may succeed.
     pub fn may_be_over(&mut self) {
         self.may_be_over = true;
     }
 
-    /// An upgrade of the cluster will allow it.
+    /// Records that a retry will succeed after the cluster is upgraded.
     pub fn wait_for_upgrade(&mut self) {
         self.ends_with_an_upgrade = true;
     }
 
-    /// A sign of life.
+    /// Starts a new ping interval, which allows one more retry.
     pub fn ping(&mut self, is_upgraded: bool) {
         self.was_asked = false;
         self.may_be_over |= is_upgraded && self.ends_with_an_upgrade;
     }
 
-    /// Whether the editor is to be asked now, which counts as done.
+    /// Returns true if a retry is due now, and marks it as done.
     pub fn take_turn(&mut self) -> bool {
         let is_due = self.may_be_over && !self.was_asked;
         if is_due {

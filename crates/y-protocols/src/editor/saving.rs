@@ -1,4 +1,5 @@
-//! Saves what an editor sends: judges each part, pushes what can be stored, and tells the editor what is not saved and why.
+//! Saves an editor's updates: checks each part, pushes the storable parts, and reports to the editor what was not saved
+//! and why.
 
 use bytes::Bytes;
 use conclave_document::{Accepted, LeftOut, UpdateError, accept, collect};
@@ -12,12 +13,12 @@ use super::refusal::Refusal;
 use super::{Editor, Outputs, Phase, close};
 use crate::message::EMPTY_UPDATE;
 
-/// What an editor is told, once, when its document has holes.
+/// Message sent once to an editor whose document has clock gaps.
 pub(super) const HOLES: &str = "changes that build on others which were never sent are not saved until those come";
-/// Why an editor has to hold a large value.
+/// Message sent to an editor whose large value cannot be saved until the cluster is upgraded.
 pub(super) const UPGRADED: &str =
     "the cluster is being upgraded: values of this size are saved once that is done, or delete it to save the rest now";
-/// Reasons that are told of one update: an old document can have thousands of parts that are left out.
+/// Maximum number of reasons reported per update. An old document can have thousands of omitted parts.
 pub(super) const MAX_REASONS: usize = 16;
 pub(super) const MORE_LEFT_OUT: &str = "more parts of the same update were left out";
 /// Type of the stateless message that tells a Hocuspocus editor why something is not saved.
@@ -26,12 +27,12 @@ const LEFT_OUT_TYPE: &str = "conclave.left_out";
 impl Editor {
     pub(super) fn push(&mut self, update: Bytes, origin: Origin, out: &mut Outputs) {
         let Origin { messages, is_answer } = origin;
-        // An answer always holds all deletions, known ones too.
+        // A step 2 always contains the whole delete set, including deletions that the room already has.
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
             Some(told) => told.has_all_of(&update),
-            // Nobody can tell; who may only read is not blamed for what they were sent.
+            // The sent updates are no longer known, so assume that a read-only editor's deletions only echo them.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
         };
         if nothing_new {
@@ -40,7 +41,7 @@ impl Editor {
         if self.options.read_only {
             return self.tell_refusal("the token allows to read the document, not to edit it", messages, out);
         }
-        // A paste that was taken back is in every answer for as long as it can be redone.
+        // Drop deleted content: an undone paste is part of every step 2 for as long as it can be redone.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
@@ -50,8 +51,8 @@ impl Editor {
         }
     }
 
-    /// Whether a value was left out only because the host is of an earlier version, or another host of its cluster is. The
-    /// editor holds it until they are upgraded.
+    /// True if a value was left out only because some host still runs an older version with a lower size limit. The
+    /// editor keeps such a value until the upgrade is done.
     fn has_for_later(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
@@ -77,7 +78,7 @@ impl Editor {
         self.send_pushes(out);
     }
 
-    /// Tells each reason once.
+    /// Reports each distinct reason for the omitted parts once.
     fn tell_left_out(&self, parts: &[LeftOut], out: &mut Outputs) {
         let mut reasons: Vec<String> = Vec::new();
         for reason in parts.iter().map(LeftOut::to_string) {
@@ -92,8 +93,8 @@ impl Editor {
         reasons.iter().for_each(|reason| self.tell_reason(reason, out));
     }
 
-    /// Tells the editor why something that it sent is not saved. Hocuspocus has no message for it but the one that is the
-    /// application's own.
+    /// Reports to the editor why a change was not saved. Hocuspocus has no message type for this, so it gets a
+    /// stateless message.
     fn tell_reason(&self, reason: &str, out: &mut Outputs) {
         let dialect = &self.options.dialect;
         out.to_editor.extend(dialect.refused(reason).or_else(|| {
@@ -108,7 +109,7 @@ impl Editor {
             let push = PushUpdateRequest {
                 name: self.name.clone(),
                 update,
-                // Opening the document has made it. If it is gone since, an update must not bring it back.
+                // Opening already created the document. If it was deleted since, an update must not recreate it.
                 create: if self.phase == Phase::Live { Some(false) } else { self.options.create },
                 request_id: String::new(),
             };
@@ -133,7 +134,8 @@ impl Editor {
                 let reason = refused.reason.clone();
                 self.refuse(&reason, origin.messages, out);
             }
-            // No document is at the path any more: the room is about to say that it was deleted, or where it is now.
+            // Ask the editor to sync again. If the document is missing, the room is about to report its deletion or its
+            // new path.
             (Some(_), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound), _) => {
                 let was_asked = self.awaited.is_some();
                 *self.awaited.get_or_insert(0) += origin.messages;
@@ -146,19 +148,20 @@ impl Editor {
                 Some(ErrorReason::UpdateInvalid | ErrorReason::DocumentTooLarge | ErrorReason::ScopeMissing),
                 _,
             ) => return self.refuse(&status.message, origin.messages, out),
-            // No part is larger than all hosts take, but this one has not heard of it yet.
+            // The part is within the new size limit, but this host does not know about the upgrade yet.
             (Some(_), Some(ErrorReason::TooLarge), _) => return self.hold(origin.messages, out),
-            // The editor still holds it, and brings it when it comes back.
+            // Close the document. The editor still has the update and resends it after reconnecting.
             (Some(status), ..) => return close(&status, out),
         }
-        // An answer always deletes.
+        // Ignore deletions in a step 2, which always repeats the whole delete set.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::may_be_over);
             self.ask_once_more(out);
         }
     }
 
-    /// What an update says is in the room, and of an answer all that its editor has.
+    /// Confirms to the editor that an update is durable. An accepted step 2 also confirms all previously rejected
+    /// messages.
     fn accept(&mut self, origin: Origin, out: &mut Outputs) {
         let refused = if origin.is_answer { self.refused.take() } else { None };
         if refused.is_some() {
@@ -167,13 +170,13 @@ impl Editor {
         self.tell_status(true, origin.messages + refused.map_or(0, |refused| refused.messages), out);
     }
 
-    /// Refuses an update for good.
+    /// Rejects an update as non-retryable and reports the reason.
     fn refuse(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         self.refused.get_or_insert_default().add(reason, messages);
         self.tell_refusal(reason, messages, out);
     }
 
-    /// Has the editor hold an update until the cluster is upgraded.
+    /// Rejects an update for now, and requests it again after the cluster is upgraded.
     fn hold(&mut self, messages: u64, out: &mut Outputs) {
         self.refuse(UPGRADED, messages, out);
         self.refused.iter_mut().for_each(Refusal::wait_for_upgrade);

@@ -8,9 +8,9 @@ use crate::awareness;
 
 /// An update of client 1: "a" at clock 0 in the text `t`.
 const FIRST: [u8; 11] = [1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0];
-/// "b" behind it.
+/// An update of client 1 that appends "b" after `FIRST`.
 const SECOND: [u8; 10] = [1, 1, 1, 1, 0x84, 1, 0, 1, b'b', 0];
-/// Both at once.
+/// `FIRST` and `SECOND` merged into one update.
 const BOTH: [u8; 12] = [1, 1, 1, 0, 4, 1, 1, b't', 2, b'a', b'b', 0];
 
 struct Desk {
@@ -30,7 +30,7 @@ fn hocuspocus() -> Dialect {
     Dialect::Hocuspocus { name: "d".to_owned() }
 }
 
-/// The message that tells an editor why something is not saved.
+/// Builds the message that reports to an editor why a change was not saved.
 fn not_saved(dialect: &Dialect, reason: &str) -> Vec<u8> {
     match dialect {
         Dialect::YWebsocket => dialect.denied(reason),
@@ -64,7 +64,7 @@ impl Desk {
         self.live_with(&[0])
     }
 
-    /// The room has told everything and says its clocks.
+    /// Delivers the room's `Live` frame with this state vector.
     fn live_with(&mut self, vector: &'static [u8]) -> &mut Self {
         let body = Some(Response::Live(Live { revision: 1, state_vector: Bytes::from_static(vector) }));
         self.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() })
@@ -76,7 +76,7 @@ impl Desk {
         self.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() })
     }
 
-    /// What the room was sent since the last time: sequence and body.
+    /// Takes the sequence number and body of each frame sent to the room since the last call.
     fn frames(&mut self) -> Vec<(u64, Request)> {
         self.editor.settle(&mut self.out);
         let frames = std::mem::take(&mut self.out.to_room).into_iter();
@@ -93,7 +93,7 @@ impl Desk {
         std::mem::take(&mut self.out.to_editor)
     }
 
-    /// Opens the document to its end.
+    /// Completes the initial sync and discards its output.
     fn synced(&mut self) -> &mut Self {
         self.hear(Message::SyncStep1(&[0])).live().hear(Message::SyncStep2(&EMPTY_UPDATE));
         self.frames();
@@ -277,7 +277,7 @@ fn awareness_goes_one_at_a_time_and_the_newest_wins() {
     assert_eq!(desk.frames().len(), 1, "the next leader is told");
 }
 
-/// So many characters of client 1 in the text `t`.
+/// Encodes an update in which client 1 inserts `length` characters into the text `t`.
 fn pasted(length: usize) -> Vec<u8> {
     let mut update = Vec::from([1, 1, 1, 0, 4, 1, 1, b't']);
     crate::lib0::Write::put_bytes(&mut update, &vec![b'x'; length]);

@@ -1,4 +1,4 @@
-//! What of an update is saved, left out, held or refused, and what the editor is told of it.
+//! Tests which parts of an update are saved, omitted, deferred or rejected, and how this is reported to the editor.
 
 use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
 use super::*;
@@ -21,7 +21,7 @@ fn what_is_refused_for_good_is_said_and_not_asked_for_again() {
 /// The deletion of client 1's first element.
 const REMOVED: [u8; 6] = [0, 1, 1, 1, 0, 1];
 
-/// A picture of client 1 with so many bytes, under the key `k` of the map `m`.
+/// Encodes an update in which client 1 stores a picture of `bytes` bytes under the key `k` of the map `m`.
 fn picture(bytes: usize) -> Vec<u8> {
     let mut update = Vec::from([1, 1, 1, 0, 0x23, 1, 1, b'm', 1, b'k']);
     let content = [&b"\x89PNG"[..], &vec![7; bytes - 4]].concat();
@@ -62,7 +62,7 @@ fn a_picture_that_is_too_large_is_named_once_and_what_follows_it_is_saved() {
 
 #[test]
 fn an_old_document_does_not_flood_its_editor_with_reasons() {
-    // Values as Yjs wrote them years ago: 10 in each of 30 root types.
+    // Values in the legacy JSON encoding of Yjs: 10 in each of 30 root types.
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, 1);
     crate::lib0::Write::put_number(&mut update, 300);
@@ -93,7 +93,7 @@ fn what_earlier_hosts_do_not_take_is_held_by_the_editor_until_they_are_upgraded(
             desk.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
         }
         assert_eq!(desk.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
-        // What is typed behind it waits with it, and the connection stays.
+        // Later edits are deferred too, and the connection stays open.
         desk.hear(Message::Update(&SECOND));
         let pushes = desk.pushes();
         desk.refuse(pushes[0], ApiError::need_sync());
@@ -127,7 +127,7 @@ fn a_value_that_is_held_is_deleted_to_save_the_rest() {
     let pushes = desk.pushes();
     desk.refuse(pushes[0], ApiError::need_sync());
     assert_eq!(desk.told(), [plain.sync_step_1(&[0])]);
-    // Collected, with what was typed behind it.
+    // The editor resends the picture as garbage-collected, together with the text typed after it.
     desk.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
     let pushes = desk.pushes();
     desk.answer(pushes[0], pushed());
@@ -143,7 +143,7 @@ fn what_lies_behind_a_hole_is_asked_for_once_others_have_filled_it() {
         desk.hear(Message::SyncStep1(&[0])).live();
         desk.frames();
         desk.told();
-        // "a" of client 1, a lost letter, and "c" behind that; "x" of client 2.
+        // Client 1 has "a", a missing letter and then "c". Client 2 has "x".
         let rest = [10, 1, 0x84, 1, 1, 1, b'c'];
         let hole = [&[2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 3, 1, 0, 4, 1, 1, b't', 1, b'a'], &rest[..], &[0]].concat();
         desk.hear(Message::SyncStep2(&hole));
@@ -193,7 +193,7 @@ fn what_was_answered_is_known_though_the_next_host_says_less() {
     assert_eq!(desk.told(), [plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[1, 1, 1])]);
 }
 
-/// What a room sends an editor that has fallen behind is as large as the document.
+/// The catch-up update for a lagging editor can be as large as the whole document.
 #[test]
 fn changes_of_more_clients_than_one_update_may_have_are_known_to_be_in_the_room() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
@@ -252,7 +252,7 @@ fn an_editor_that_deletes_is_asked_again_for_what_was_refused_but_not_for_ever()
     let pushes = desk.pushes();
     desk.refuse(pushes[0], full());
     assert_eq!(desk.told(), Vec::<Vec<u8>>::new(), "the editor does not count its answer");
-    // There is still no room for it.
+    // The rejected update still does not fit in the document.
     for _ in 0..3 {
         assert_eq!(delete(&mut desk), std::slice::from_ref(&durable));
     }
