@@ -1,8 +1,8 @@
-//! How long writes stand still when a leader is lost, and when it hands over.
+//! Measures how long writes pause when a leader is killed, and when it transfers leadership.
 //!
-//! Each room has a writer with one durable send outstanding; a round's figure is, for each room, the longest time
-//! between two acknowledgements around the event. What a room waits is what its users see: election, the gateway's
-//! finding of the new leader and the resend are all in it.
+//! Each room has a writer with one durable send in flight. A round measures, per room, the longest gap between two
+//! acknowledgements around the event. This is the pause that users see: it includes the election, the gateway's
+//! discovery of the new leader, and the resend.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,22 +20,22 @@ use crate::bench::{Bench, HOSTS, SHARDS};
 use crate::load::{LONGEST_US, request};
 use crate::report::{Row, Target};
 
-/// Rooms that are written to; their shards differ for nearly all names.
+/// Number of rooms written to. Nearly all of them hash to different shards.
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
 const TRANSFERS: usize = 12;
-/// Acknowledgements of every room before the event and after it.
+/// Number of acknowledgements to await in each room before and after the event.
 const BEFORE: u64 = 50;
 const AFTER: u64 = 50;
 const QUEUE: &str = "items";
-/// A round that takes longer than this has lost a room.
+/// Time limit for a round. If it is exceeded, a room has not recovered.
 const ROUND_WITHIN: Duration = Duration::from_secs(60);
 
 const KILL_MEDIAN_MS: f64 = 2_000.0;
 const KILL_P99_MS: f64 = 3_000.0;
 const TRANSFER_MS: f64 = 100.0;
 
-/// SIGKILL of the host that leads the first room, many times.
+/// Measures write pauses while repeatedly sending SIGKILL to a host that leads one of the rooms.
 pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
     let pauses = rounds(bench, KILLS, Event::Kill).await?;
     let ms = |quantile| pauses.value_at_quantile(quantile) as f64 / 1e3;
@@ -50,7 +50,8 @@ pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
     ])
 }
 
-/// SIGTERM to the host that leads the first room: it hands its leaderships over before it ends.
+/// Measures write pauses after SIGTERM to a host that leads one of the rooms. The host transfers leadership before it
+/// exits.
 pub async fn transfer(bench: &mut Bench) -> Result<Vec<Row>> {
     let pauses = rounds(bench, TRANSFERS, Event::Stop).await?;
     let ms = |quantile| pauses.value_at_quantile(quantile) as f64 / 1e3;
@@ -79,7 +80,7 @@ async fn rounds(bench: &mut Bench, count: usize, event: Event) -> Result<Histogr
     Ok(pauses)
 }
 
-/// The longest pause of each room that the host led.
+/// Kills or stops one host and returns the longest write pause of each room that it led.
 async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Duration>> {
     let mut writers = Vec::new();
     for room in 0..ROOMS {
@@ -114,7 +115,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Dur
     Ok(pauses)
 }
 
-/// One session with one send outstanding.
+/// A session that keeps one send in flight.
 struct Writer {
     room: String,
     progress: Arc<Mutex<Arc<Progress>>>,
@@ -135,7 +136,7 @@ impl Writer {
         self.progress.lock().clone()
     }
 
-    /// Counts from now on; the time to the next acknowledgement is the first that counts.
+    /// Resets the measurement. The first gap recorded is from now to the next acknowledgement.
     fn begin_anew(&self) {
         *self.progress.lock() = Arc::new(Progress::begin());
     }
@@ -161,7 +162,7 @@ async fn write(
     Ok(())
 }
 
-/// All hosts hold every shard, one leads each, and nobody is behind.
+/// True if all hosts have every shard, every shard has a leader, and all hosts have applied the same log index.
 pub fn is_level(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
     let whole = positions.iter().all(|shards| shards.len() == usize::from(SHARDS));
     positions.len() == HOSTS && whole && led == usize::from(SHARDS) && positions.windows(2).all(|two| two[0] == two[1])

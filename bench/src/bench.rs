@@ -1,4 +1,4 @@
-//! The cluster that is measured, and the rounds of a measurement.
+//! Starts the cluster under test and defines the timing of measurement rounds.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,17 +15,17 @@ use crate::load::Tally;
 use crate::probe::{Probe, Used};
 
 pub const HOSTS: usize = 3;
-/// As many as the targets for idle hosts name; every other figure is taken beside them.
+/// The shard count for which the idle-host targets are defined. All other measurements use it too.
 pub const SHARDS: u16 = 64;
-/// Load before a round counts: connections, caches and the first memtables are warm then.
+/// Unmeasured load before a round, which warms up connections, caches and the first memtables.
 const WARM_UP: Duration = Duration::from_secs(2);
 const ROUND: Duration = Duration::from_secs(10);
-/// The figure reported is the median's.
+/// Number of rounds per measurement; the median round is reported.
 pub const ROUNDS: usize = 3;
-/// What the participant of every session is called.
+/// Participant name used by every session.
 const PARTICIPANT: &str = "bench";
 
-/// When a round counts what is done.
+/// The time window in which a round counts operations.
 #[derive(Debug, Clone, Copy)]
 pub struct Span {
     pub from: Instant,
@@ -33,7 +33,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// A round that begins once the warm-up is over.
+    /// Returns the window of a round that begins after the warm-up.
     pub fn after_warm_up() -> Result<Span> {
         let from = Instant::now() + WARM_UP;
         Ok(Span { from, until: from + round()? })
@@ -48,7 +48,7 @@ fn round() -> Result<Duration> {
     Ok(length_set()?.unwrap_or(ROUND))
 }
 
-/// Length of a measurement as `CONCLAVE_BENCH_SECONDS` sets it.
+/// Returns the measurement length from `CONCLAVE_BENCH_SECONDS`, if it is set.
 pub fn length_set() -> Result<Option<Duration>> {
     let Ok(seconds) = std::env::var("CONCLAVE_BENCH_SECONDS") else { return Ok(None) };
     Ok(Some(Duration::from_secs(seconds.parse().context("CONCLAVE_BENCH_SECONDS is not whole seconds")?)))
@@ -66,7 +66,7 @@ impl Bench {
         Bench::on(Cluster::start(HOSTS, SHARDS).await?).await
     }
 
-    /// As [`Bench::start`], with another build than the product.
+    /// Like [`Bench::start`], but runs the given `conclave` binary.
     pub async fn start_built(binary: PathBuf) -> Result<Bench> {
         Bench::on(Cluster::start_built(HOSTS, SHARDS, binary)?).await
     }
@@ -91,7 +91,7 @@ impl Bench {
         .await
     }
 
-    /// What every host counts now.
+    /// Reads the current counters of every host.
     pub async fn hosts_read(&self) -> Result<Vec<Counters>> {
         let mut read = Vec::with_capacity(HOSTS);
         for host in &self.hosts {
@@ -100,7 +100,8 @@ impl Bench {
         Ok(read)
     }
 
-    /// Waits until each shard is led and all hosts have applied the same of it; nothing may be written meanwhile.
+    /// Waits until every shard has a leader and all hosts have applied the same index. Requires that no client is
+    /// writing.
     pub async fn all_caught_up(&self) -> Result<()> {
         eventually("hosts that are level", || async {
             let read = self.hosts_read().await?;
@@ -112,7 +113,7 @@ impl Bench {
         .await
     }
 
-    /// Makes the room and opens sessions in it, each over a connection of its own, as independent clients would.
+    /// Creates the room and opens `count` sessions in it, each on its own connection, like independent clients.
     pub async fn sessions(&self, room: &str, count: usize) -> Result<Vec<Session>> {
         let mut sessions = Vec::with_capacity(count);
         for client in self.clients(room, count).await? {
@@ -121,7 +122,7 @@ impl Bench {
         Ok(sessions)
     }
 
-    /// Makes the room and returns clients for unary calls, each with a connection of its own.
+    /// Creates the room and returns `count` clients for unary calls, each with its own connection.
     pub async fn clients(&self, room: &str, count: usize) -> Result<Vec<Client>> {
         self.cluster.client_with_room(PARTICIPANT, room).await?;
         let mut clients = Vec::with_capacity(count);
@@ -131,18 +132,17 @@ impl Bench {
         Ok(clients)
     }
 
-    /// Waits for the round to pass and returns what it used.
+    /// Waits for the round to end and returns its resource usage.
     pub async fn watch(&self, tally: &Tally, leader: usize) -> Result<Used> {
         Probe::over_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }
 
-    /// Reads what everything has used and done so far; processes are named by what they are to the room that `leader`
-    /// leads.
+    /// Takes the initial resource readings of a round. Host `leader` is named as the leader, the others as followers.
     pub async fn probe<'a>(&'a self, tally: &'a Tally, leader: usize) -> Result<Probe<'a>> {
         Probe::begin(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }
 
-    /// Names and process ids; `leader` first among the hosts.
+    /// Returns process names and ids: the load generator, the gateway, then the hosts with `leader` first.
     pub fn processes(&self, leader: Option<usize>) -> Result<Vec<(String, u32)>> {
         let mut named = vec![
             ("generator".to_owned(), std::process::id()),

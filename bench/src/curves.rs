@@ -1,4 +1,4 @@
-//! How latency grows with load, and what a cluster costs that holds more and more: rows, and a plot of each curve.
+//! Measures and plots latency against load, and resource use against the number of listeners, documents and rooms.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,20 +21,20 @@ use crate::report::Row;
 use crate::usage::{Usage, resident_mib};
 
 const RATES_PER_SECOND: [u32; 9] = [500, 1_000, 2_000, 5_000, 10_000, 15_000, 20_000, 30_000, 40_000];
-/// Median above which a rate is more than the machine takes; what is measured then is how long it was tried.
+/// Median latency above which the machine counts as overloaded. Beyond it, latency only reflects the run's length.
 const OVERLOADED_MS: f64 = 50.0;
 const LISTENERS: [usize; 6] = [1, 3, 10, 30, 100, 300];
 const DOCUMENTS: [usize; 4] = [10, 100, 300, 1_000];
 const DOCUMENT_BYTES: usize = 10 * 1024;
 const ROOMS: [usize; 4] = [10, 100, 1_000, 10_000];
-/// Calls under way while rooms or documents are made.
+/// Number of concurrent calls while creating rooms or documents.
 const MAKING: usize = 64;
-/// Until what was made has been flushed and compacted, as far as it will be soon.
+/// Wait after creating rooms or documents, so that pending flushes and compactions can finish.
 const SETTLE: Duration = Duration::from_secs(3);
 const WATCHED: Duration = Duration::from_secs(5);
 
 pub async fn run(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
-    // First what is held: memory that load has once taken is kept by the allocator.
+    // Measure idle memory first, because the allocator keeps memory that the load tests allocate.
     let (mut rows, mut plots) = rooms(bench).await?;
     let (more, both) = documents(bench).await?;
     rows.extend(more);
@@ -79,7 +79,7 @@ async fn listeners(bench: &Bench) -> Result<(Vec<Row>, Plot)> {
     Ok((rows, plot))
 }
 
-/// Documents that somebody has open and nobody edits.
+/// Measures the cost of documents that are open but not being edited.
 async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let session = bench.sessions("shelf", 1).await?.pop().context("a session")?;
     let update = edit(&mut Replica::new(YjsClient(1)), &[Patch(0, 0, "a line of text. ".repeat(DOCUMENT_BYTES / 16))])?;
@@ -104,7 +104,7 @@ async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     Ok(held.seen())
 }
 
-/// Rooms with a queue and an item, in which nothing happens.
+/// Measures the cost of idle rooms, each with one queue that holds one item.
 async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let client = Arc::new(bench.cluster.client_with_room("bench", "first").await?);
     let mut held = Held::new(bench, "rooms", "Rooms with an item each, idle");
@@ -125,7 +125,7 @@ async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     Ok(held.seen())
 }
 
-/// What processes take while they hold more and more and nothing happens.
+/// Memory and CPU use of an idle cluster as the number of rooms or documents grows.
 struct Held<'a> {
     bench: &'a Bench,
     what: &'static str,
@@ -151,7 +151,7 @@ impl<'a> Held<'a> {
         let config = format!("{}={count}", self.what);
         let hosts = processes.iter().filter(|(name, _)| name.starts_with("host")).count() as f64;
         for role in ["gateway", "host"] {
-            // Of hosts the mean: each leads a third.
+            // Hosts are averaged, because each leads a third of the shards.
             let among = if role == "host" { hosts } else { 1.0 };
             let (mut mib, mut percent) = (0.0, 0.0);
             let its = processes.iter().zip(&used).filter(|((name, _), _)| name.starts_with(role));

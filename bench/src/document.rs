@@ -1,4 +1,4 @@
-//! Documents: a recorded paper typed edit by edit, and how soon another client has an update.
+//! Document benchmarks: replay of a paper's recorded editing trace, and update latency between two clients.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::report::{Row, Target};
 
 const TRACE: &str = "automerge-paper";
 const STAND_IN_EDITS: usize = 260_000;
-/// Updates that may be under way.
+/// Maximum updates in flight.
 const IN_FLIGHT: usize = 1_000;
 const LONGEST_ROUND: Duration = Duration::from_secs(120);
 
@@ -37,7 +37,7 @@ const ECHO: &str = "document update to another client";
 const ECHO_PER_SECOND: u32 = 200;
 const ECHO_P50_MS: f64 = 5.0;
 
-/// The paper's updates, as its author's editor would have pushed them.
+/// Returns the editing trace as the Yjs updates that an editor would have pushed.
 pub fn updates() -> Result<Arc<Vec<Bytes>>> {
     let trace = trace::load(TRACE, STAND_IN_EDITS)?;
     let mut replica = Replica::new(YjsClient(1));
@@ -45,7 +45,7 @@ pub fn updates() -> Result<Arc<Vec<Bytes>>> {
     Ok(Arc::new(updates.collect::<Result<_>>()?))
 }
 
-/// The whole paper, edit by edit, 1,000 in flight: alone, and with a reader for whose last update the clock waits.
+/// Replays the whole trace with 1,000 updates in flight: without a reader, then until one reader has the last update.
 pub async fn paper(bench: &Bench) -> Result<Vec<Row>> {
     let updates = updates()?;
     let mut rows = Vec::new();
@@ -64,7 +64,7 @@ pub async fn paper(bench: &Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// The paper in a room of its own; latency is that of a push.
+/// Replays the trace once in `room`, recording the latency of each push.
 pub async fn paper_round(bench: &Bench, room: &str, readers: usize, updates: Arc<Vec<Bytes>>) -> Result<Round> {
     let mut sessions = bench.sessions(room, readers + 1).await?;
     let author = sessions.pop().context("a session")?;
@@ -106,7 +106,7 @@ async fn type_in(author: &Session, document: &str, updates: &[Bytes], mut tally:
     Ok(tally)
 }
 
-/// Waits for the oldest reply and takes those that came with it.
+/// Waits for the oldest reply, then records all further replies that are already available.
 async fn settle(flying: &mut VecDeque<Pushing>, tally: &mut Tally) -> Result<()> {
     let Some((begun, oldest)) = flying.pop_front() else { return Ok(()) };
     oldest.await?;
@@ -121,7 +121,7 @@ async fn settle(flying: &mut VecDeque<Pushing>, tally: &mut Tally) -> Result<()>
     Ok(())
 }
 
-/// Reads until it has so many updates.
+/// Reads the subscription until `wanted` updates have arrived.
 async fn count(mut subscription: Subscription, wanted: usize) -> Result<()> {
     let (mut seen, mut assembly) = (0, Assembly::default());
     while seen < wanted {
@@ -133,8 +133,8 @@ async fn count(mut subscription: Subscription, wanted: usize) -> Result<()> {
     Ok(())
 }
 
-/// One client pushes at a fixed rate, another has the document open; latency counts from the intended time of the push
-/// to the arrival at the other.
+/// Measures update latency between two clients. One pushes at a fixed rate; latency runs from the scheduled time of a
+/// push to its arrival at the other.
 pub async fn echo(bench: &Bench) -> Result<Vec<Row>> {
     let mut rounds = Vec::with_capacity(ROUNDS);
     for index in 0..ROUNDS {
@@ -177,7 +177,7 @@ async fn echo_round(bench: &Bench, room: &str) -> Result<Round> {
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Pushes when it is time to; gives the session back, because dropping it would drop what is under way.
+/// Pushes updates on schedule. Returns the session, because dropping it would cancel the pushes in flight.
 fn pace(author: Session, document: &str, due: &mpsc::Sender<Instant>, until: Instant) -> Result<Session> {
     let mut replica = Replica::new(YjsClient(7));
     let begun = Instant::now();
@@ -190,7 +190,7 @@ fn pace(author: Session, document: &str, due: &mpsc::Sender<Instant>, until: Ins
         wait_until(at);
         let update = edit(&mut replica, &[trace::Patch(sent as usize, 0, "x".into())])?;
         let request = PushUpdateRequest { name: document.to_owned(), update, ..Default::default() };
-        // What comes of it, the other client sees.
+        // The reply is not needed: the reader observes the update.
         drop(author.push_update(request));
         due.try_send(at).map_err(|_| anyhow::anyhow!("the cluster does not keep up"))?;
         sent += 1;

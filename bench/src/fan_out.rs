@@ -1,4 +1,4 @@
-//! One sender, a hundred listeners: ephemeral messages, and the durable log.
+//! Measures fan-out from one sender to 100 listeners, for ephemeral and for durable messages.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ use crate::report::{Row, Target};
 
 const LISTENERS: usize = 100;
 
-/// Which way messages go.
+/// The kind of message that is fanned out.
 #[derive(Debug, Clone, Copy)]
 pub enum Lane {
     Ephemeral,
@@ -53,7 +53,7 @@ impl Lane {
         })
     }
 
-    /// Sends under way: enough to saturate, few enough that listeners keep up with the sender.
+    /// Returns the number of sends in flight: enough to saturate, but few enough for listeners to keep up.
     fn window(self) -> usize {
         match self {
             Lane::Ephemeral => 256,
@@ -80,7 +80,7 @@ pub async fn run(bench: &Bench, lane: Lane) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Returns with the round how many messages were dropped because a listener was too slow.
+/// Runs one round. Also returns the number of messages dropped because a listener was too slow.
 pub async fn round(bench: &Bench, room: &str, lane: Lane, listeners: usize) -> Result<(Round, u64)> {
     let mut sessions = bench.sessions(room, listeners + 1).await?;
     let sender = sessions.pop().context("a session")?;
@@ -97,7 +97,7 @@ pub async fn round(bench: &Bench, room: &str, lane: Lane, listeners: usize) -> R
     let used = bench.watch(&tally, leader).await?;
     let sent = sending.await??;
     tally.add(&sent);
-    // Their subscriptions end with their sessions.
+    // Dropping the sessions ends the listeners' subscriptions.
     drop(sessions);
     let mut dropped = 0;
     for listener in listening {
@@ -106,12 +106,12 @@ pub async fn round(bench: &Bench, room: &str, lane: Lane, listeners: usize) -> R
     Ok((Round { latency_us: tally.latency_us, used }, dropped))
 }
 
-/// Counts what arrives until its session is over; returns what the host says it dropped.
+/// Counts events until the session ends. Returns the number of events that the host reported as dropped.
 async fn listen(mut subscription: Subscription, tally: Tally) -> Result<u64> {
     let mut dropped = 0;
     while let Some(Ok(update)) = subscription.next().await {
         match update.kind {
-            // Decoded, as a client would that does something with them.
+            // Decode the events, as a real client would.
             UpdateKind::Events(batch) => tally.count(batch.events()?.len() as u64),
             UpdateKind::Gap(gap) => dropped += gap.dropped_count,
             UpdateKind::Live(_) => {}
@@ -120,7 +120,7 @@ async fn listen(mut subscription: Subscription, tally: Tally) -> Result<u64> {
     Ok(dropped)
 }
 
-/// Keeps its window full until the round is over.
+/// Keeps a full window of sends in flight until the round is over.
 async fn send(sender: Session, room: String, lane: Lane, mut tally: Tally) -> Result<Tally> {
     let body = Bytes::from_static(&[0x5a; ITEM_BYTES]);
     let message = NewMessage { r#type: "tick".into(), body, ..Default::default() };

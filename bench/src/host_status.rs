@@ -1,4 +1,4 @@
-//! What a host counts in its store, asked as an operator would.
+//! Reads a host's storage counters through the admin API.
 
 use std::collections::BTreeMap;
 
@@ -11,32 +11,32 @@ use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 
-/// One host's operator service.
+/// Client for one host's admin service.
 pub struct HostStatus {
     channel: Channel,
     proof: MetadataValue<Ascii>,
 }
 
-/// Counters since the host opened its store, or their growth.
+/// A host's counters: totals since it opened its store, or the difference between two readings.
 #[derive(Debug, Clone, Default)]
 pub struct Counters {
-    /// Shards that are led and served there now.
+    /// Number of shards that the host currently leads and serves.
     pub leading: usize,
     pub syncs: u64,
     pub wal_bytes: u64,
     pub families: BTreeMap<String, Family>,
-    /// Last applied index of each shard held there.
+    /// Last applied log index of each shard on the host.
     pub applied: BTreeMap<u32, Option<u64>>,
-    /// The log of each shard held there, now.
+    /// Entry counts of the Raft log of each shard on the host.
     pub logs: BTreeMap<u32, Log>,
-    /// Raft's term of each shard held there, now.
+    /// Current Raft term of each shard on the host.
     pub terms: BTreeMap<u32, u64>,
 }
 
-/// Which entries of a shard's log there are.
+/// Entry counts of a shard's Raft log.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Log {
-    /// All that were ever appended, kept or not.
+    /// Number of entries ever appended, including purged ones.
     pub appended: u64,
     pub kept: u64,
 }
@@ -45,7 +45,7 @@ pub struct Log {
 pub struct Family {
     pub operations: u64,
     pub written_bytes: u64,
-    /// Live tables on disk, now.
+    /// Current size of the live SST files.
     pub table_bytes: u64,
 }
 
@@ -70,7 +70,7 @@ impl HostStatus {
             };
             (family.name, counted)
         };
-        // Indexes begin at 0.
+        // Log indexes start at 0.
         let log = |last: Option<u64>, purged: Option<u64>| {
             let end = |index: Option<u64>| index.map_or(0, |index| index + 1);
             Log { appended: end(last), kept: end(last).saturating_sub(end(purged)) }
@@ -114,13 +114,13 @@ impl Counters {
         }
     }
 
-    /// Puts and deletes in all families.
+    /// Returns the number of puts and deletes in all column families.
     pub fn operations(&self) -> u64 {
         self.families.values().map(|family| family.operations).sum()
     }
 }
 
-/// The hosts together.
+/// Sums the counters of all hosts.
 pub fn sum(hosts: &[Counters]) -> Counters {
     let mut total = Counters::default();
     for host in hosts {
@@ -137,7 +137,7 @@ pub fn sum(hosts: &[Counters]) -> Counters {
     total
 }
 
-/// Number of elections between two readings of all hosts: how far the terms of all shards have grown.
+/// Returns the number of elections between two readings, computed as the total increase of all shards' terms.
 pub fn elections(before: &[Counters], now: &[Counters]) -> u64 {
     let (before, now) = (highest_terms(before), highest_terms(now));
     now.iter().map(|(shard, term)| term.saturating_sub(before.get(shard).copied().unwrap_or(*term))).sum()

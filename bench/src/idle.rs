@@ -1,4 +1,4 @@
-//! A cluster that nobody uses: what its hosts take all the same.
+//! Measures the CPU and memory use of an idle cluster.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::report::{Row, Target};
 use crate::usage::{MachineUsage, Usage, resident_mib};
 
 const WORK: &str = "idle";
-/// After the elections of a cluster's birth.
+/// Wait for the new cluster's initial elections to finish.
 const SETTLE: Duration = Duration::from_secs(5);
 const WATCHED: Duration = Duration::from_secs(10);
 const CORE_PERCENT: f64 = 10.0;

@@ -1,8 +1,8 @@
-//! What the load generators share: the cluster that is measured, loads, readings around them, and rows of results.
+//! Shared code of the benchmarks: the cluster under test, workloads, resource readings, and result rows.
 //!
-//! Two programs stand on it: `conclave-bench` measures a cluster of ours, and `bench/compare` ours beside another
-//! system. Start with [`send`]; [`probe`] says what is read around each run, [`report`] what a row is, [`ratio`] how two
-//! systems are held against each other.
+//! Two programs use it: `conclave-bench` measures Conclave alone, and `bench/compare` compares it with other systems.
+//! Start with [`send`]. [`probe`] takes the readings around each run, [`report`] defines result rows, and [`ratio`]
+//! compares two systems.
 
 pub mod availability;
 pub mod bench;
@@ -26,5 +26,5 @@ pub mod sustained;
 pub mod usage;
 pub mod waiting;
 
-/// Rows go here, from the root of the workspace.
+/// Folder for result files, relative to the workspace root.
 pub const RESULTS: &str = "bench/results";

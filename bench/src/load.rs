@@ -1,4 +1,4 @@
-//! Closed loop: a client keeps its window full until the round is over.
+//! Closed-loop load: each client keeps a fixed number of sends in flight until the round is over.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,18 +16,18 @@ use tokio::time::Instant;
 use crate::bench::Span;
 
 pub const ITEM_BYTES: usize = 128;
-/// Latency is kept to a microsecond and three digits, up to a minute.
+/// Upper bound of the latency histograms, which have microsecond resolution and three significant digits.
 pub const LONGEST_US: u64 = 60_000_000;
 
-/// Operations done by all sessions so far, whether the round counts yet or not.
+/// Shared count of operations completed by all sessions, including the warm-up.
 pub type Progress = Arc<AtomicU64>;
 
-/// What one session of a round did.
+/// Operation count and latencies of one session in a round.
 #[derive(Debug, Clone)]
 pub struct Tally {
     pub span: Span,
     done: Progress,
-    /// Of operations that ended within the round.
+    /// Latencies of the operations that completed within the round.
     pub latency_us: Histogram<u64>,
 }
 
@@ -37,7 +37,7 @@ impl Tally {
         Tally { span, done, latency_us }
     }
 
-    /// Operations of all sessions, since the first began.
+    /// Returns the number of operations that all sessions have completed so far.
     pub fn done_by_all(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
@@ -47,12 +47,12 @@ impl Tally {
         self.latency(begun, now);
     }
 
-    /// Counts operations whose latency is not taken.
+    /// Counts operations without recording a latency.
     pub fn count(&self, operations: u64) {
         self.done.fetch_add(operations, Ordering::Relaxed);
     }
 
-    /// Takes a latency without counting an operation.
+    /// Records a latency without counting an operation.
     pub fn latency(&mut self, begun: Instant, now: Instant) {
         if self.span.holds(now) {
             self.latency_us.saturating_record((now - begun).as_micros() as u64);
@@ -64,17 +64,17 @@ impl Tally {
     }
 }
 
-/// What items carry.
+/// The content of item bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload {
-    /// The same byte everywhere: what our own rows have always been measured with.
+    /// One repeated byte. Conclave's standalone benchmarks have always used this payload.
     Same,
-    /// Bytes that no compressor makes smaller, for figures that are held against another system's or against a size on
-    /// disk: our tables are compressed.
+    /// Incompressible bytes. Used for comparisons with other systems and for sizes on disk, because Conclave's SST
+    /// files are compressed.
     Noise,
 }
 
-/// Bodies of items, one after the other.
+/// A source of item bodies.
 #[derive(Debug, Clone)]
 pub struct Bodies {
     bytes: Bytes,
@@ -83,9 +83,9 @@ pub struct Bodies {
 }
 
 impl Bodies {
-    /// So much noise that none comes twice within a block or window of any compressor in use here.
+    /// Size of the random pool: large enough that no body repeats within a block or window of the compressors in use.
     const NOISE_BYTES: usize = 1 << 20;
-    /// The same for large items.
+    /// Minimum number of distinct bodies in the pool, which matters for large items.
     const LEAST_NOISE_ITEMS: usize = 64;
 
     pub fn of(payload: Payload) -> Bodies {
@@ -95,9 +95,9 @@ impl Bodies {
         }
     }
 
-    /// Bodies of the given length, a multiple of 8, that no compressor makes smaller.
+    /// Returns a source of incompressible bodies. `item_bytes` must be a multiple of 8.
     pub fn incompressible(item_bytes: usize) -> Bodies {
-        /// No two clients send the same noise.
+        /// Gives each client different random bytes.
         static SEED: AtomicU64 = AtomicU64::new(0);
         let items = (Self::NOISE_BYTES / item_bytes).max(Self::LEAST_NOISE_ITEMS);
         let bytes = noise(SEED.fetch_add(1, Ordering::Relaxed), items * item_bytes);
@@ -111,7 +111,7 @@ impl Bodies {
     }
 }
 
-/// Bytes that no compressor makes smaller.
+/// Returns incompressible pseudo-random bytes.
 pub fn noise(seed: u64, bytes: usize) -> Bytes {
     let mut state = seed;
     let mut next = || {
@@ -122,7 +122,7 @@ pub fn noise(seed: u64, bytes: usize) -> Bytes {
     (0..bytes / 8).flat_map(|_| next().to_le_bytes()).collect()
 }
 
-/// A send of so many items of [`ITEM_BYTES`] each, all the same.
+/// Builds a request that sends `items` identical items of [`ITEM_BYTES`] each.
 pub fn request(room: &str, queue: &str, items: usize) -> SendItemsRequest {
     request_of(room, queue, items, &mut Bodies::of(Payload::Same))
 }
@@ -135,12 +135,12 @@ pub fn request_of(room: &str, queue: &str, items: usize, bodies: &mut Bodies) ->
     }
 }
 
-/// One client's way to send an item.
+/// A client that sends single items.
 pub trait Sender: Send {
-    /// Ends once the item is acknowledged; those of one sender end in order.
+    /// Resolves once the item is acknowledged. The futures of one sender resolve in order.
     type Sent: Future<Output = Result<()>> + Send + Unpin;
 
-    /// Puts an item on its way; may wait for room in the client.
+    /// Starts sending an item. May wait for buffer space in the client.
     fn send(&mut self) -> impl Future<Output = Result<Self::Sent>> + Send;
 }
 
@@ -184,7 +184,7 @@ pub async fn closed(sender: &mut impl Sender, window: usize, mut tally: Tally) -
     Ok(tally)
 }
 
-/// Waits for the oldest acknowledgement and takes those that came with it; they come in order.
+/// Waits for the oldest acknowledgement, then records all further ones that are available. They arrive in order.
 async fn settle<S>(flying: &mut VecDeque<(Instant, S)>, tally: &mut Tally) -> Result<()>
 where
     S: Future<Output = Result<()>> + Unpin,

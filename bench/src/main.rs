@@ -1,10 +1,10 @@
 //! The load generator: measures a cluster of real processes on this machine.
 //!
-//! It starts three hosts and a gateway from the product's binary, loads them through the public client, and reads what
-//! each process used. Every run is bounded in time and ends by itself. A figure is never a test: it is printed beside
-//! its target and kept in `bench/results`.
+//! It starts three hosts and a gateway from the `conclave` binary, loads them through the public client, and reads each
+//! process's resource usage. Every run has a time limit. A missed target never fails the run: each result is printed
+//! next to its target and saved in `bench/results`.
 //!
-//! What is measured stands in the library; start with [`send`].
+//! The benchmarks themselves are in the library; start with [`send`].
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::path::Path;
@@ -52,7 +52,7 @@ cargo xtask bench [what]
 CONCLAVE_BENCH_SECONDS sets the length of a measured round (default 10), in `sustained` that of each work.
 ";
 
-/// One thread: the generator shares two cores with everything it measures, and one does far more than is asked of it.
+/// Runs on one thread: the generator shares two cores with the measured processes, and one thread is more than enough.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_else(|| "all".to_owned());

@@ -1,7 +1,7 @@
-//! Durable sends at a fixed rate, whether replies come or not; latency counts from the intended time.
+//! Open-loop load: durable sends at a fixed rate, without waiting for replies. Latency counts from the scheduled send
+//! time.
 //!
-//! A thread of its own keeps time: the runtime's timer has a resolution of a millisecond, which would be most of what
-//! is measured.
+//! A separate thread does the timing, because the runtime timer's 1 ms resolution would dominate the measured latency.
 
 use std::sync::Arc;
 use std::thread;
@@ -21,7 +21,7 @@ use crate::report::Row;
 const WORK: &str = "durable send 128B, open loop";
 const RATES_PER_SECOND: [u32; 2] = [5_000, 10_000];
 const SESSIONS: usize = 4;
-/// Sends of one session that may wait for replies; a cluster that falls further behind does not take the rate.
+/// Maximum unanswered sends per session. Exceeding it means that the cluster cannot sustain the rate.
 const MAX_BEHIND: usize = 16_000;
 /// Shortest wait of the pacing thread: more wake-ups would cost the machine more than the load does.
 const SHORTEST_WAIT: Duration = Duration::from_micros(100);
@@ -36,7 +36,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// One round at a rate, in a room of its own.
+/// Measures one round at `rate` sends per second, in a new room.
 pub async fn row(bench: &Bench, rate: u32) -> Result<Row> {
     let round = round(bench, &format!("open-{rate}"), rate).await.with_context(|| format!("{rate} sends a second"))?;
     let config = format!("rate={rate}/s,128B");
@@ -52,7 +52,7 @@ async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     let tasks: Vec<_> = replies.into_iter().map(|replies| tokio::spawn(collect(replies, tally.clone()))).collect();
     let (request, until) = (request(room, "items", 1), tally.span.until);
     let pacer = thread::Builder::new().name("pacer".into());
-    // Kept here too: a session that is dropped takes its replies with it.
+    // Keep a reference here too, because dropping a session cancels its pending replies.
     let paced = sessions.clone();
     #[expect(clippy::disallowed_methods, reason = "a runtime that is busy would send late, and hide it")]
     let pacer = pacer.spawn(move || pace(&paced, &dues, &request, rate, until))?;
@@ -65,7 +65,7 @@ async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Sends when it is time to, session after session, until the round is over.
+/// Sends on schedule, round-robin over the sessions, until the round is over.
 fn pace(
     sessions: &[Arc<Session>],
     dues: &[mpsc::Sender<Due>],
@@ -96,7 +96,7 @@ async fn collect(mut replies: mpsc::Receiver<Due>, mut tally: Tally) -> Result<T
     Ok(tally)
 }
 
-/// Waits for the time of the next send; returns at once when that has passed.
+/// Waits until `due`, for at least `SHORTEST_WAIT`. Returns at once if `due` has passed.
 pub fn wait_until_due(due: Instant) {
     let early = due.saturating_duration_since(Instant::now());
     if !early.is_zero() {
@@ -104,7 +104,7 @@ pub fn wait_until_due(due: Instant) {
     }
 }
 
-/// Waits for the clock. A thread that is parked may wake early, hence the loop.
+/// Blocks until `due`. Loops because a parked thread may wake early.
 pub fn wait_until(due: Instant) {
     loop {
         let left = due.saturating_duration_since(Instant::now());

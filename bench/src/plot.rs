@@ -1,4 +1,4 @@
-//! Curves as pictures that a browser shows: SVG, with a logarithmic axis for what grows.
+//! Draws line charts as SVG, with a logarithmic x axis.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,11 +9,11 @@ use plotters::prelude::*;
 use crate::summary::thousands;
 
 const SIZE: (u32, u32) = (720, 400);
-/// Told apart by people who see few colours, too (Okabe and Ito).
+/// Colours from the Okabe-Ito palette, which colour-blind readers can distinguish.
 pub const COLORS: [RGBColor; 4] =
     [RGBColor(0, 114, 178), RGBColor(213, 94, 0), RGBColor(0, 158, 115), RGBColor(204, 121, 167)];
 
-/// Lines over one axis.
+/// A chart with several lines over a shared x axis.
 #[derive(Debug, Clone)]
 pub struct Plot {
     name: String,
@@ -24,12 +24,12 @@ pub struct Plot {
 }
 
 impl Plot {
-    /// `name` is that of the file; `x` and `y` say what the axes count, `y` with its unit.
+    /// Creates an empty plot. `name` is the file name; `x` and `y` are the axis labels, `y` including its unit.
     pub fn new(name: &str, title: &str, x: &str, y: &str) -> Plot {
         Plot { name: name.into(), title: title.into(), x: x.into(), y: y.into(), lines: Vec::new() }
     }
 
-    /// Goes on with a line, or begins it. `x` must be above 0.
+    /// Adds a point to the named line, creating the line if needed. `x` must be above 0.
     pub fn add(&mut self, line: &str, x: f64, y: f64) {
         match self.lines.iter_mut().find(|(name, _)| name == line) {
             Some((_, points)) => points.push((x, y)),
@@ -46,7 +46,7 @@ impl Plot {
 
     fn svg(&self) -> Result<String> {
         let points = || self.lines.iter().flat_map(|(_, points)| points);
-        // What was tried is what the axis names; every line was tried at the same.
+        // The measured x values become the axis ticks. All lines have the same x values.
         let tried: Vec<f64> = self.lines.iter().take(1).flat_map(|(_, points)| points).map(|(x, _)| *x).collect();
         let least = points().map(|(x, _)| *x).fold(f64::INFINITY, f64::min);
         let most = |axis: fn(&(f64, f64)) -> f64| points().map(axis).fold(f64::MIN_POSITIVE, f64::max);
@@ -59,7 +59,7 @@ impl Plot {
             let mut chart = ChartBuilder::on(&area)
                 .caption(&self.title, ("sans-serif", 18))
                 .margin(12)
-                // The last number is as wide to the right of its line as to the left.
+                // Leave space for the last tick label, which is centred on the right edge.
                 .margin_right(28)
                 .x_label_area_size(44)
                 .y_label_area_size(60)
@@ -72,7 +72,7 @@ impl Plot {
                 let key = move |(x, y)| PathElement::new(vec![(x, y), (x + 18, y)], color.stroke_width(2));
                 chart.draw_series(line)?.label(name).legend(key);
             }
-            // Where no line is: most rise, but what is shared by more costs each less.
+            // Put the legend in the free corner: upper left for rising lines, upper right for falling ones.
             let falls =
                 self.lines.iter().any(|(_, points)| points.first().map(|(_, y)| *y) > points.last().map(|(_, y)| *y));
             let labels = if falls { SeriesLabelPosition::UpperRight } else { SeriesLabelPosition::UpperLeft };

@@ -1,7 +1,7 @@
-//! What everything used during a round: processor time and written bytes by process, the stores' counters, and how
-//! disturbed it was.
+//! Measures resource usage during a round: CPU time and bytes written per process, storage counters, and CPU use by
+//! unrelated processes.
 //!
-//! A system without [`HostStatus`] is probed with none: then only what the kernel knows is read.
+//! For a system without [`HostStatus`], the list of hosts is empty and only kernel counters are read.
 
 use anyhow::Result;
 use hdrhistogram::Histogram;
@@ -26,25 +26,25 @@ pub struct Probe<'a> {
     counters: Vec<Counters>,
 }
 
-/// What a round used.
+/// Resource usage of a round.
 #[derive(Debug, Clone)]
 pub struct Used {
     pub seconds: f64,
-    /// Done in these seconds.
+    /// Number of operations completed in the round.
     pub operations: u64,
-    /// Processor seconds by process.
+    /// CPU seconds per process.
     pub cpu: Vec<(String, f64)>,
     /// Bytes written to files by process.
     pub written: Vec<(String, u64)>,
-    /// Flushes of all disks of the machine.
+    /// Number of flush requests on all disks of the machine.
     pub flushes: Option<u64>,
-    /// Share of the machine that others took: compilers, the kernel's own threads.
+    /// Share of the machine's CPU used by unrelated processes, such as compilers and kernel threads.
     pub others: f64,
     pub leader: Counters,
     pub all_hosts: Counters,
 }
 
-/// A round: how long each operation took, and what all used.
+/// Result of a round: operation latencies and resource usage.
 #[derive(Debug, Clone)]
 pub struct Round {
     pub latency_us: Histogram<u64>,
@@ -75,7 +75,7 @@ impl<'a> Probe<'a> {
         })
     }
 
-    /// Waits for the round to pass and returns what it used.
+    /// Waits for the round to end and returns its resource usage.
     pub async fn over_round(
         hosts: &'a [HostStatus],
         processes: Vec<(String, u32)>,
@@ -111,7 +111,7 @@ async fn read(hosts: &[HostStatus]) -> Result<Vec<Counters>> {
     Ok(counters)
 }
 
-/// The round whose rate is the middle one.
+/// Returns the round with the median rate.
 pub fn median(mut rounds: Vec<Round>) -> Round {
     rounds.sort_by(|a, b| a.rate().total_cmp(&b.rate()));
     rounds.swap_remove(rounds.len() / 2)
@@ -122,19 +122,19 @@ impl Round {
         self.used.operations as f64 / self.used.seconds
     }
 
-    /// Where a round's figures come from, for every row of it.
+    /// Returns a note on the CPU use of unrelated processes, for the round's result rows.
     pub fn conditions(&self) -> String {
         format!("others took {:.0}% of the machine", self.used.others * 100.0)
     }
 
-    /// Rows of what one operation cost.
+    /// Builds rows with the CPU and storage cost per operation.
     pub fn costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
         let mut rows = self.processor_costs(work, config, budget);
         rows.extend(self.store_costs(work, config, budget));
         rows
     }
 
-    /// Processor time of all processes for one operation.
+    /// Returns the CPU time of all processes per operation, in microseconds.
     pub fn cpu_us(&self) -> f64 {
         self.per_operation(self.used.cpu.iter().map(|(_, seconds)| seconds * 1e6).sum())
     }
@@ -143,7 +143,7 @@ impl Round {
         value / self.used.operations.max(1) as f64
     }
 
-    /// Rows of what one operation cost in processor time.
+    /// Builds rows with the CPU time per operation.
     pub fn processor_costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
         let per_operation = |value| self.per_operation(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
@@ -160,7 +160,7 @@ impl Round {
         rows
     }
 
-    /// Rows of what one operation cost the disk, as the kernel counts it: the same for every system.
+    /// Builds rows with the disk cost per operation. Uses kernel counters, so it works for every system.
     pub fn disk_costs(&self, work: &str, config: &str) -> Vec<Row> {
         let per_operation = |value: u64| self.per_operation(value as f64);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
@@ -175,7 +175,7 @@ impl Round {
         rows
     }
 
-    /// Rows of what one operation cost in the hosts' stores, as they count it.
+    /// Builds rows with the storage cost per operation, from the hosts' own counters.
     pub fn store_costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
         let per_operation = |value| self.per_operation(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
@@ -207,13 +207,13 @@ impl Round {
     }
 }
 
-/// Most that an operation may cost; what is absent is only reported.
+/// Upper limits for the cost of one operation. A cost without a limit is only reported.
 #[derive(Debug, Default)]
 pub struct Budget {
-    /// Microseconds of processes whose names begin so.
+    /// CPU microseconds per process, keyed by a prefix of the process name.
     pub cpu_us: &'static [(&'static str, f64)],
     pub all_cpu_us: Option<f64>,
-    /// On all hosts together.
+    /// Fsyncs on all hosts together.
     pub fsyncs: Option<f64>,
     /// Puts and deletes in the leader's store.
     pub operations: Option<f64>,

@@ -1,7 +1,7 @@
-//! Two systems held against each other: each round gives a ratio, and the middle one counts.
+//! Compares two systems: each round gives one ratio, and the median ratio is reported.
 //!
-//! Both are measured in turn, so that what disturbs the machine for a while disturbs neighbours, and the ratio of two
-//! neighbours hardly knows of it.
+//! The systems are measured alternately, so a temporary disturbance of the machine affects both and barely changes
+//! their ratio.
 
 /// The ratios of `ours` to `theirs`, round by round.
 #[derive(Debug, Clone)]
@@ -18,14 +18,14 @@ impl Ratios {
         median(self.rounds.iter().copied())
     }
 
-    /// All of them in the order they were measured.
+    /// Formats all ratios in the order they were measured.
     pub fn each(&self) -> String {
         let rounds: Vec<_> = self.rounds.iter().map(|ratio| format!("{ratio:.2}")).collect();
         format!("rounds {}", rounds.join(" "))
     }
 }
 
-/// The middle value; of an even number the upper of the two, of none nothing that is a number.
+/// Returns the median: the upper middle value for an even count, and NaN for no values.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.into_iter().collect();
     values.sort_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! Receive and confirmed ack: consumers empty a queue that was filled before.
+//! Measures receive with confirmed ack: consumers drain a prefilled queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use crate::report::Row;
 pub const WORK: &str = "receive and ack 128B";
 const ROOM: &str = "receive";
 pub const CONSUMERS: usize = 4;
-/// Most that a receive returns.
+/// Maximum number of items per receive.
 pub const BATCH: usize = 128;
-/// A round ends when these are acknowledged.
+/// A round ends when this many items are acknowledged.
 pub const ITEMS: usize = 400 * BATCH;
-/// Acks of one consumer that may be under way while it receives on.
+/// Number of acks that a consumer may have in flight while it continues to receive.
 const ACKS_IN_FLIGHT: usize = 1;
 pub const LONGEST_ROUND: Duration = Duration::from_secs(60);
 
@@ -44,7 +44,7 @@ pub fn config() -> String {
     format!("batch={BATCH},128B")
 }
 
-/// Fills a queue, and has the consumers empty it.
+/// Fills a queue and measures how fast the consumers drain it.
 pub async fn round(bench: &Bench, queue: &str, payload: Payload) -> Result<Round> {
     let mut sessions = bench.sessions(ROOM, CONSUMERS + 1).await?;
     if let Some(sender) = sessions.pop() {
@@ -66,9 +66,9 @@ pub async fn round(bench: &Bench, queue: &str, payload: Payload) -> Result<Round
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Sends so many items, a batch at a time.
+/// Sends `items` items in batches.
 pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payload: Payload) -> Result<()> {
-    /// Batches under way; a session's window holds no more bytes.
+    /// Maximum batches in flight; more would exceed the session window's byte limit.
     const IN_FLIGHT: usize = 32;
     let mut flying: VecDeque<Reply<SendItemsResponse>> = VecDeque::with_capacity(IN_FLIGHT);
     let mut bodies = Bodies::of(payload);
@@ -87,8 +87,8 @@ pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payloa
     Ok(())
 }
 
-/// Receives and acknowledges until the consumers together have so many, or the round has lasted too long. They may go
-/// beyond by what they have under way.
+/// Receives and acknowledges until all consumers together have acked `items` items, or the round times out. Items in
+/// flight may take the total above `items`.
 pub async fn consume(session: Session, parent: String, items: usize, mut tally: Tally) -> Result<Tally> {
     let receive = ReceiveItemsRequest {
         parent: parent.clone(),

@@ -1,4 +1,4 @@
-//! Rows of results: printed as a table and written as JSON.
+//! Result rows, printed as a table and written as JSON.
 
 use std::fmt;
 use std::fs;
@@ -9,10 +9,10 @@ use anyhow::Result;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// What our own rows say of the system.
+/// System name in Conclave's result rows.
 pub const OURS: &str = "conclave";
 
-/// One measured figure. Rows that are compared have identical `work`, `config` and `unit`.
+/// One measured value. Rows are comparable if they have the same `work`, `config` and `unit`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Row {
     pub work: String,
@@ -20,7 +20,7 @@ pub struct Row {
     pub version: String,
     pub config: String,
     pub detail: String,
-    /// What is synced before a write is acknowledged.
+    /// Describes the fsync that the system performs before it acknowledges a write.
     pub fsync: String,
     pub value: f64,
     pub unit: String,
@@ -28,12 +28,12 @@ pub struct Row {
     pub p99_ms: Option<f64>,
     pub machine: String,
     pub commit: String,
-    /// What the value is held against; it moves with the goals and is no part of the result.
+    /// Target for the value. Not saved with the result, because targets change over time.
     #[serde(skip)]
     pub target: Option<Target>,
 }
 
-/// Where a value should be.
+/// A lower or upper bound that a measured value should meet.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Target {
     AtLeast(f64),
@@ -77,7 +77,7 @@ impl Row {
         }
     }
 
-    /// Makes it a row of another system.
+    /// Labels the row with another system's name, version and fsync policy.
     pub fn of(mut self, system: &str, version: &str, fsync: &str) -> Row {
         (self.system, self.version, self.fsync) = (system.into(), version.into(), fsync.into());
         self
@@ -107,7 +107,7 @@ pub fn publish(folder: &Path, what: &str, rows: &[Row]) -> Result<PathBuf> {
     publish_undated(folder, &format!("{}-{what}", date.trim()), rows)
 }
 
-/// Prints the rows and writes them to `<folder>/<name>.json`, in place of those of an earlier run.
+/// Prints the rows and writes them to `<folder>/<name>.json`, replacing the results of an earlier run.
 pub fn publish_undated(folder: &Path, name: &str, rows: &[Row]) -> Result<PathBuf> {
     print(rows);
     fs::create_dir_all(folder)?;
@@ -143,7 +143,7 @@ fn print(rows: &[Row]) {
     }
 }
 
-/// Cores, processor and memory, so that figures of different machines are not compared by mistake.
+/// Describes the machine's cores, CPU and memory, so that results of different machines are not compared by mistake.
 pub fn machine() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");

@@ -1,4 +1,4 @@
-//! How long a host with a full store takes from its start until it holds every shard and is level with the others.
+//! Measures how long a host with 1 GiB of state takes from process start until all its shards have caught up.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ const STATE_BYTES: u64 = 1 << 30;
 const ITEM_BYTES: usize = 128 << 10;
 /// Rooms that the state is spread over.
 const ROOMS: usize = 16;
-/// Sends of a room in flight: 1 MiB, what a session takes.
+/// Sends in flight per room; they must fit in the session window of 1 MiB.
 const WINDOW: usize = 6;
 const ROUNDS: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(120);
@@ -56,7 +56,7 @@ pub async fn run(bench: &mut Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Sends this room's share; the bytes do not compress.
+/// Sends one room's share of the state, as incompressible items.
 async fn fill(session: Session, room: u64) -> Result<()> {
     let mut flying = FuturesOrdered::new();
     let items = STATE_BYTES / ROOMS as u64 / ITEM_BYTES as u64;

@@ -10,7 +10,7 @@ use crate::report::{Row, Target};
 pub const WORK: &str = "durable send 128B";
 const QUEUE: &str = "items";
 
-/// What a send may cost at 70,000 a second on two cores.
+/// Cost limits per send that allow 70,000 sends per second on two cores.
 const BUDGET: Budget = Budget {
     cpu_us: &[("generator", 4.0), ("gateway", 4.0), ("leader", 10.0), ("follower", 4.0)],
     all_cpu_us: Some(28.0),
@@ -18,11 +18,11 @@ const BUDGET: Budget = Budget {
     operations: Some(3.0),
 };
 
-/// The first build's floor, for everything on two cores.
+/// Minimum send rate, set for the first build with all processes sharing two cores.
 const FLOOR_PER_SECOND: f64 = 15_000.0;
 const ONE_P50_MS: f64 = 3.0;
 
-/// Windows of one session of 256, and of four.
+/// Measures sends with one session and with four, each with 256 sends in flight.
 pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (sessions, config, floor) in [(1, "window=256,128B", None), (4, "window=1024,128B", Some(FLOOR_PER_SECOND))] {
@@ -38,7 +38,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// One send outstanding.
+/// Measures latency with one send in flight.
 pub async fn one(bench: &Bench) -> Result<Vec<Row>> {
     let config = "window=1,128B";
     let round = rounds(bench, "one", 1, 1).await?;
@@ -58,7 +58,7 @@ async fn rounds(bench: &Bench, room: &str, sessions: usize, window: usize) -> Re
     Ok(median(rounds))
 }
 
-/// One round of sessions that keep their windows full.
+/// Measures one round in which each session keeps `window` sends in flight.
 pub async fn round(bench: &Bench, room: &str, sessions: usize, window: usize, payload: Payload) -> Result<Round> {
     let sessions = bench.sessions(room, sessions).await?;
     let leader = bench.cluster.leader_of(room).await?;

@@ -1,11 +1,11 @@
-//! Ends a run that is stopped from outside.
+//! Cleans up a benchmark run on SIGINT or SIGTERM.
 //!
-//! Processes and folders of a run are removed when they are dropped, which a signal's default action does not do.
+//! A run's processes and folders are removed on drop, which the default signal action would skip.
 
 use anyhow::{Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs to the end, or fails at SIGINT or SIGTERM and drops the run.
+/// Runs `run` to completion. On SIGINT or SIGTERM, drops it and returns an error.
 pub async fn unless_stopped(run: impl Future<Output = Result<()>>) -> Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {

@@ -1,4 +1,4 @@
-//! The summary of results: the newest rows of each run as tables, with the plots, for people who look at the folder.
+//! Writes the results folder's README: the newest results of each benchmark as tables, with the plots.
 
 use std::fmt::Write;
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 
 use crate::report::Row;
 
-/// What is in the summary, in this order; a run of a part, as `send`, is only in its file.
+/// Benchmarks in the summary, in order, with their titles. Partial runs such as `send` are left out.
 const RUNS: [(&str, &str); 11] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
@@ -24,7 +24,7 @@ const RUNS: [(&str, &str); 11] = [
 ];
 const NAME: &str = "README.md";
 
-/// Writes the summary into the folder of the results.
+/// Writes the summary into the results folder.
 pub fn write(folder: &Path) -> Result<PathBuf> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -40,7 +40,7 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
         let text = fs::read(folder.join(name)).with_context(|| format!("cannot read {name}"))?;
         let rows: Vec<Row> = serde_json::from_slice(&text).with_context(|| format!("{name} has other rows"))?;
         let Some(first) = rows.first() else { continue };
-        // A run whose file is overwritten has no day in its name.
+        // A result file that each run overwrites has no date in its name.
         let day = if name == undated(run) { String::new() } else { format!("{}, ", &name[..DATE]) };
         write!(page, "\n## {title}\n\n{day}{}, commit {} ([rows]({name})).\n\n", first.machine, first.commit)?;
         let plots: Vec<_> = names.iter().filter(|name| is_plot_of(name, run)).collect();
@@ -57,7 +57,7 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Bytes of `2026-12-18`.
+/// Length of a date such as `2026-12-18`.
 const DATE: usize = 10;
 
 fn newest<'a>(names: &'a [String], run: &str) -> Option<&'a str> {
@@ -65,12 +65,12 @@ fn newest<'a>(names: &'a [String], run: &str) -> Option<&'a str> {
     names.iter().map(String::as_str).rfind(is_its)
 }
 
-/// Name of a file that each run of a kind overwrites.
+/// Returns the name of the result file that each run of this benchmark overwrites.
 fn undated(run: &str) -> String {
     format!("{run}.json")
 }
 
-/// All plots are of the curves but the one of the sustained load. Those of single works are not in the summary.
+/// True if the file is a plot to show for benchmark `run`. Plots of single sustained workloads are left out.
 fn is_plot_of(name: &str, run: &str) -> bool {
     match run {
         "curves" => name.ends_with(".svg") && !name.starts_with("sustained"),
@@ -79,7 +79,8 @@ fn is_plot_of(name: &str, run: &str) -> bool {
     }
 }
 
-/// A line for each work of each system; its further figures, `work: figure`, stand in one cell.
+/// Formats a table with one line per workload and system. Rows named `work: figure` are folded into one cell of that
+/// line.
 fn table(rows: &[Row]) -> Result<String> {
     let mut table = String::from("| work | config | system | value | p50 ms | p99 ms | | conditions |\n");
     table.push_str("|---|---|---|---:|---:|---:|---|---|\n");
@@ -103,7 +104,7 @@ fn table(rows: &[Row]) -> Result<String> {
     Ok(table)
 }
 
-/// As many digits as mean something.
+/// Formats a value with a precision that suits its magnitude.
 pub fn shown(value: f64) -> String {
     match value.abs() {
         size if size >= 1_000.0 => thousands(value.round()),
@@ -113,7 +114,7 @@ pub fn shown(value: f64) -> String {
     }
 }
 
-/// `12500.0` as `12,500`, and `2.5` as it is; to the hundredth.
+/// Rounds to two decimals and adds thousands separators: `12500.0` becomes `12,500`, and `2.5` stays `2.5`.
 pub fn thousands(number: f64) -> String {
     let text = ((number * 100.0).round() / 100.0).to_string();
     let (whole, rest) = text.split_at(text.find('.').unwrap_or(text.len()));

@@ -1,8 +1,8 @@
-//! Sustained load: eight clients in eight rooms, each with one batch outstanding, for minutes and not for seconds.
+//! Sustained load: eight clients in eight rooms, each with one batch in flight, for several minutes.
 //!
-//! Each work has a cluster of its own. A third of its time the clients send as fast as they can, then at 70% of that
-//! rate, where latency is held against gates. Start with [`work`], which says what is sent, and [`phase`], which sends
-//! it; the comparison with another system uses both.
+//! Each workload gets a new cluster. For a third of the time the clients send as fast as they can. They then send at
+//! 70% of that rate, and latency is checked against targets. Start with [`work`], which defines the workloads, and
+//! [`phase`], which sends them; the comparison with NATS uses both.
 
 pub mod calls;
 mod cluster;
@@ -31,29 +31,29 @@ use rows::Measured;
 use watcher::{Readings, Watcher};
 use work::{BACKLOG_BYTES, Options, Work};
 
-/// Part of the highest rate at which latency is held against gates.
+/// Fraction of the maximum rate at which latency is checked against the targets.
 const PART_OF_HIGHEST: f64 = 0.7;
-/// Free disk below which a work ends, or does not begin.
+/// Minimum free disk space. Below it, a workload stops or does not start.
 const LEAST_FREE_BYTES: u64 = 12 << 30;
-/// Longest wait for the status of all hosts; one that is busy is asked again.
+/// Timeout for reading the status of all hosts. The read is retried if a host is busy.
 const STATUS_WITHIN: Duration = Duration::from_secs(10);
-/// Lines of each log that are shown when a host has ended.
+/// Number of lines shown from each log when a host has exited.
 const LOG_LINES: usize = 20;
 
-/// A phase with what was seen beside it.
+/// Results of a phase, with the cluster readings taken during it.
 pub struct Loaded {
     phase: Phase,
-    /// None for a work without consumers.
+    /// `None` for a workload without consumers.
     consumed: Option<Consumed>,
     elections: u64,
     readings: Readings,
-    /// Share of the machine that others took.
+    /// Share of the machine's CPU that unrelated processes used.
     others: f64,
-    /// Largest share that the hypervisor took in one interval. Calls wait meanwhile, whatever the cluster does.
+    /// Largest share of CPU steal time in any interval. Steal time delays calls regardless of the cluster.
     most_stolen: f64,
 }
 
-/// Measures all works or the one that is named, and writes rows and a plot to the folder of results.
+/// Measures the named workload, or all workloads, and writes rows and a plot to the results folder.
 #[expect(clippy::print_stdout, reason = "a run of an hour shows its progress")]
 pub async fn run(arguments: &[String]) -> Result<()> {
     let options = Options::parse(arguments)?;
@@ -64,7 +64,7 @@ pub async fn run(arguments: &[String]) -> Result<()> {
     for work in works {
         let length = work.length(options.is_long, set);
         println!("== {work}: up to {} s", length.as_secs());
-        // One that fails keeps none of the others from theirs.
+        // A failed workload does not stop the remaining ones.
         match Box::pin(measure(work, length)).await {
             Ok(work) => measured.push(work),
             Err(error) => {
@@ -101,7 +101,7 @@ async fn measure(work: Work, length: Duration) -> Result<Measured> {
     Ok(Measured { work, highest, paced })
 }
 
-/// Surroundings of a phase; both phases of a work have the same.
+/// Context shared by both phases of a workload.
 struct Load<'a> {
     work: Work,
     bench: &'a Bench,
@@ -110,7 +110,7 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Runs one phase; without consumers it ends once `backlog` bytes were sent.
+    /// Runs one phase. Without consumers, the phase ends once `backlog` bytes have been sent.
     async fn phase(
         &self,
         clients: Vec<Sender>,
@@ -133,7 +133,7 @@ impl Load<'_> {
             let earlier = machine;
             machine = MachineUsage::read().unwrap_or(earlier);
             let stolen = machine.stolen_since(&earlier);
-            // The kernel counts in ticks of 10 ms, which say nothing about the short rest of a phase.
+            // Skip a short final interval, for which the kernel's 10 ms ticks are too coarse.
             if interval.seconds >= 1.0 {
                 most_stolen = most_stolen.max(stolen);
             }

@@ -1,4 +1,4 @@
-//! What processes and disks did, read from the kernel.
+//! Reads CPU, memory and disk usage from the kernel.
 
 use std::fs;
 use std::path::Path;
@@ -6,13 +6,13 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-/// The kernel counts CPU time in these ticks on every Linux this runs on (`getconf CLK_TCK`).
+/// Unit of the kernel's CPU times (`getconf CLK_TCK`), the same on all supported Linux systems.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// CPU seconds a process has used so far, user and system.
 pub fn cpu_seconds(pid: u32) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The command name is in brackets and may hold anything; fields are counted behind it.
+    // The command name is in parentheses and may contain anything, so count the fields after it.
     let behind = stat.rsplit_once(')').context("stat has no command name")?.1;
     let fields: Vec<&str> = behind.split_whitespace().collect();
     let ticks: f64 = fields[11].parse::<f64>()? + fields[12].parse::<f64>()?;
@@ -47,8 +47,8 @@ impl Usage {
 
 /// Bytes that several processes wrote to files, to be compared with a later reading.
 ///
-/// The kernel counts the pages that a process made dirty, whole ones, however little of each changed: what a disk gets,
-/// unless a file is deleted first.
+/// The kernel counts every page that a process dirties in full, however little of it changed. That is the amount
+/// written to disk, unless the file is deleted first.
 #[derive(Debug, Clone)]
 pub struct Written {
     bytes: Vec<(String, u32, u64)>,
@@ -72,8 +72,8 @@ fn written_bytes(pid: u32) -> Result<u64> {
     Ok(value.trim().parse()?)
 }
 
-/// Flushes that all real disks of the machine have done so far: what a sync comes to in the end, whoever asked for it.
-/// None where the kernel does not count them.
+/// Returns the number of flush requests that the machine's physical disks have completed, for all processes. Every
+/// fsync ends in such a flush. Returns `None` if the kernel does not count them.
 pub fn disk_flushes() -> Result<Option<u64>> {
     let disks = fs::read_to_string("/proc/diskstats")?;
     let is_real = |name: &str| Path::new(&format!("/sys/block/{name}/device")).exists();
@@ -97,7 +97,8 @@ impl MachineUsage {
     pub fn read() -> Result<MachineUsage> {
         let stat = fs::read_to_string("/proc/stat")?;
         let cpu = stat.lines().find_map(|line| line.strip_prefix("cpu ")).context("no line of all processors")?;
-        // user, nice, system, idle, iowait, irq, softirq, steal; the guests' time behind them is in the user's.
+        // Fields: user, nice, system, idle, iowait, irq, softirq, steal. The guest fields after them are included in
+        // user.
         let ticks: Vec<f64> = cpu.split_whitespace().take(8).map(str::parse).collect::<Result<_, _>>()?;
         let all_seconds = ticks.iter().sum::<f64>() / TICKS_PER_SECOND;
         let unused_seconds = (ticks[3] + ticks[4]) / TICKS_PER_SECOND;
@@ -110,7 +111,7 @@ impl MachineUsage {
         (self.stolen_seconds - earlier.stolen_seconds) / (self.all_seconds - earlier.all_seconds).max(f64::MIN_POSITIVE)
     }
 
-    /// What others than the measured processes used since this reading, as a share of the machine.
+    /// Returns the share of the machine's CPU that unrelated processes have used since this reading.
     pub fn share_of_others(&self, measured_seconds: f64) -> Result<f64> {
         let now = MachineUsage::read()?;
         let others = now.busy_seconds - self.busy_seconds - measured_seconds;
@@ -118,7 +119,7 @@ impl MachineUsage {
     }
 }
 
-/// Readings that tell how much of the machine others take than the processes that are measured.
+/// Baseline readings for computing the CPU share of processes that are not part of the benchmark.
 #[derive(Debug, Clone)]
 pub struct Others {
     measured: Usage,
@@ -130,7 +131,7 @@ impl Others {
         Ok(Others { measured: Usage::read(measured)?, machine: MachineUsage::read()? })
     }
 
-    /// Share of the machine that others took since [`Others::begin`], from 0 to 1.
+    /// Returns the CPU share of unrelated processes since [`Others::begin`], from 0 to 1.
     pub fn share(&self) -> Result<f64> {
         self.machine.share_of_others(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
     }

@@ -1,8 +1,8 @@
-//! A million items waiting: what a receive takes beside them, and what is left on disk when nine of ten are acked.
+//! Measures receive latency with a million queued items, and disk usage after 90% of them are acked.
 //!
-//! The queue keeps its length while receives are timed: for each item that is received and acked, one is sent. Queues of
-//! both lengths are in one cluster and are timed in turn, so that neither has the quieter machine; the short one is
-//! timed once more before the long one is there, because a store that is slow for all would not show in the ratio.
+//! The queue length stays constant while receives are timed: one item is sent for each item acked. A short and a long
+//! queue share one cluster and are timed alternately, so that both see the same machine load. The short queue is also
+//! timed before the long one exists, because a slowdown of the whole store would not show in the ratio.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -28,18 +28,18 @@ const STATE: &str = "nine of ten acked, state on disk";
 const QUEUE: &str = "items";
 const FEW: usize = 1_000;
 const MANY: usize = 1_000_000;
-/// Of these, and with the long queue.
+/// Number of timed rounds for each of the two queues.
 const ROUNDS: usize = 5;
 
-/// Filling and draining a million; a cluster that needs longer has stopped.
+/// Time limit for filling or draining a million items; a cluster that exceeds it counts as hung.
 const LONGEST_WORK: Duration = Duration::from_secs(15 * 60);
-/// How long the store may go on compacting, and how long nothing may change until it counts as done: a host looks for
-/// deleted data once a minute.
+/// Maximum wait for compactions to finish. They count as finished after `SETTLED_AFTER` without change, because a host
+/// checks for deleted data once a minute.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4 * 60);
 const SETTLED_AFTER: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_secs(2);
-/// How long acknowledgements are remembered so that a repeated one is told that it was the second, and what the
-/// forgetting may take beyond that.
+/// Time for which acks are stored so that a repeated ack is recognised. Deleting them may take another
+/// `FORGOTTEN_WITHIN`.
 const REMEMBERED: Duration = Duration::from_secs(10 * 60);
 const FORGOTTEN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -91,13 +91,13 @@ async fn filled(bench: &Bench, room: &str, items: usize) -> Result<()> {
     fill(sender, room, QUEUE, items, Payload::Noise).await
 }
 
-/// How long receives took in a round, and how disturbed it was.
+/// Receive latencies of one round, and the CPU share of unrelated processes.
 struct Timed {
     latency_us: Histogram<u64>,
     others: f64,
 }
 
-/// One receive at a time; what it takes is acked and replaced before the next.
+/// Times one receive at a time. Each received item is acked and replaced before the next receive.
 async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
     let session = bench.sessions(room, 1).await?.pop().context("a session")?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
@@ -131,7 +131,7 @@ async fn receive_one(session: &Session, room: &str, bodies: &mut Bodies, tally: 
     Ok(())
 }
 
-/// The rounds together, with the middle p99.
+/// Builds a row with the median p99 of the rounds and their combined latencies.
 fn latency(work: &str, config: &str, rounds: &[Timed]) -> Row {
     let mut all = Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are in order");
     for round in rounds {
@@ -147,13 +147,13 @@ fn p99s(rounds: &[Timed]) -> impl Iterator<Item = f64> {
     rounds.iter().map(|round| round.latency_us.value_at_quantile(0.99) as f64 / 1e3)
 }
 
-/// Receives and acks at least so many of the long queue; returns how many.
+/// Receives and acks about `items` items from the long queue, and returns the exact number.
 async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let sessions = bench.sessions("many", CONSUMERS).await?;
     let span = Span { from: Instant::now(), until: Instant::now() + LONGEST_WORK };
     let tally = Tally::new(span, Progress::default());
     let parent = format!("rooms/many/queues/{QUEUE}");
-    // What is under way when the others are done is acked too.
+    // Stop early, because each consumer still acks the batch that it has in flight.
     let enough = items - CONSUMERS * BATCH;
     let consumers = sessions.into_iter().map(|session| consume(session, parent.clone(), enough, tally.clone()));
     futures::future::try_join_all(consumers).await?;
@@ -166,7 +166,8 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
     now.iter().zip(before).map(|(now, before)| now.since(before)).collect()
 }
 
-/// Keys and values given to the state family. Of items that are only sent, nearly all of it lives on.
+/// Returns the key and value bytes written to the `state` column family. With only sends, nearly all of it is live
+/// data.
 fn state_bytes_given(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
@@ -175,7 +176,7 @@ fn state_bytes_on_disk(host: &Counters) -> u64 {
     host.families.get("state").map_or(0, |family| family.table_bytes)
 }
 
-/// Waits until the tables have stopped changing, or have had long enough to; returns which, in words.
+/// Waits until the size of the SST files stops changing, or until the time limit. Returns the time taken, as text.
 async fn settled(bench: &Bench) -> Result<String> {
     bench.all_caught_up().await?;
     let begun = Instant::now();
@@ -192,7 +193,7 @@ async fn settled(bench: &Bench) -> Result<String> {
     Ok(format!("no less than {} s", SETTLED_WITHIN.as_secs()))
 }
 
-/// What the host with the worst ratio keeps of its state, and the largest data folder.
+/// Builds rows for the worst ratio of disk size to live data on any host, and for the largest data folder.
 async fn on_disk(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
     let hosts = bench.hosts_read().await?;
     let ratio = |(host, live): (&Counters, &f64)| state_bytes_on_disk(host) as f64 / live;
@@ -221,15 +222,15 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let entry = entry?;
-        // A compaction may delete a file between listing and looking.
+        // A compaction may delete a file between listing it and reading its metadata.
         let Ok(found) = entry.metadata() else { continue };
         bytes += if found.is_dir() { folder_bytes(&entry.path())? } else { found.blocks() * BLOCK_BYTES };
     }
     Ok(bytes)
 }
 
-/// The longest log that any host keeps of a shard: entries that are there, each as long as those of the drain, which
-/// were the last, are on average.
+/// Estimates the size of the longest retained Raft log: its entry count times the mean entry size during the drain,
+/// which wrote the most recent entries.
 async fn kept_log(bench: &Bench, drain: &[Counters]) -> Result<Row> {
     let hosts = bench.hosts_read().await?;
     let kept = |host: &Counters| host.logs.values().map(|log| log.kept).max().unwrap_or(0);
@@ -241,7 +242,7 @@ async fn kept_log(bench: &Bench, drain: &[Counters]) -> Result<Row> {
     Ok(row.detail(detail).target(Target::AtMost(KEPT_LOG_MIB)))
 }
 
-/// Mean length of the entries of all shards together.
+/// Returns the mean size of a log entry over all shards.
 fn entry_bytes(grown: &Counters) -> f64 {
     let entries: u64 = grown.logs.values().map(|log| log.appended).sum();
     let bytes = grown.families.get("log").map_or(0, |family| family.written_bytes);

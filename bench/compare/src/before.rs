@@ -1,4 +1,4 @@
-//! An earlier build of ours in the place of the peers: shows what a change has cost, by turns that are close in time.
+//! Compares Conclave with an earlier build of itself. The two run alternately, to show what a change costs.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,15 +6,15 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use conclave_bench::report::Target;
 
-/// Names the binary of the earlier build.
+/// Environment variable with the path of the earlier build's binary.
 const VARIABLE: &str = "CONCLAVE_BENCH_BEFORE";
 
 pub const NAME: &str = "conclave before";
-/// Gates for the ratio of ours to the earlier build: at most 5% slower.
+/// Targets for the ratio of this build to the earlier build: at most 5% slower.
 pub const RATE: Target = Target::AtLeast(0.95);
 pub const LATENCY: Target = Target::AtMost(1.05);
 
-/// Whether ours is held against an earlier build instead of other systems.
+/// True if Conclave is compared with an earlier build instead of with other systems.
 pub fn is_asked() -> bool {
     std::env::var_os(VARIABLE).is_some()
 }

@@ -1,4 +1,4 @@
-//! What a system must be able to do to be compared, and what all of them do alike.
+//! The trait that each compared queue system implements, and the benchmark code that all of them share.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::work::Work;
 
-/// Names and process ids, the generator among them.
+/// Names and ids of the measured processes, including the load generator.
 pub type Processes = Vec<(String, u32)>;
 
 /// A running system; dropping it ends its processes.
@@ -24,7 +24,7 @@ pub trait Cluster {
     async fn receive(&self, queue: &str) -> Result<Round>;
 }
 
-/// Has a cluster do a work. Each has a queue of its own.
+/// Runs one workload on a cluster. Each workload uses its own queue.
 pub async fn work(cluster: &impl Cluster, work: Work) -> Result<Round> {
     match work {
         Work::Send { clients, window } => cluster.send(&format!("send-{clients}-{window}"), clients, window).await,
@@ -32,7 +32,7 @@ pub async fn work(cluster: &impl Cluster, work: Work) -> Result<Round> {
     }
 }
 
-/// A round of clients that keep their windows full.
+/// Measures one round in which each client keeps `window` sends in flight.
 pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, processes: Processes) -> Result<Round> {
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
     let send = |mut client: S| {
@@ -47,11 +47,11 @@ pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, pro
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// How long a queue is filled. Who is too slow for all of it has fewer to receive.
+/// Time limit for filling a queue. A system that is too slow to fill it has fewer items to receive.
 const FILLED_WITHIN: Duration = Duration::from_secs(30);
 const FILL_WINDOW: usize = 1_024;
 
-/// Fills a queue with what a receive round wants, or what there is time for; returns how many it got.
+/// Fills a queue for a receive round, stopping at the time limit. Returns the number of items sent.
 pub async fn fill(client: &mut impl Sender) -> Result<usize> {
     let until = Instant::now() + FILLED_WITHIN;
     let (mut flying, mut sent) = (FuturesOrdered::new(), 0);
@@ -70,7 +70,7 @@ pub async fn fill(client: &mut impl Sender) -> Result<usize> {
     Ok(sent)
 }
 
-/// A consumer's part in a receive round.
+/// State of one consumer in a receive round.
 pub struct Share {
     pub tally: Tally,
     items: usize,
@@ -78,7 +78,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// An item is acknowledged; the last one ends the round for all.
+    /// Records an acknowledged item. The last item ends the round for all consumers.
     pub fn done(&mut self, begun: Instant) {
         self.tally.done(begun, Instant::now());
         if self.tally.done_by_all() >= self.items as u64 {
@@ -86,13 +86,13 @@ impl Share {
         }
     }
 
-    /// Cancelled once all items are acknowledged.
+    /// Returns a token that is cancelled once all items are acknowledged.
     pub fn over(&self) -> CancellationToken {
         self.over.clone()
     }
 }
 
-/// Has consumers empty a queue of so many items.
+/// Measures one round in which the consumers drain a queue that holds `items` items.
 pub async fn receive_round<C: Future<Output = Result<Share>> + Send + 'static>(
     consumers: impl IntoIterator<Item = impl FnOnce(Share) -> C>,
     items: usize,

@@ -1,4 +1,4 @@
-//! The rounds, and the rows made of them.
+//! Runs the rounds of a queue comparison and builds the result rows.
 
 use std::time::Duration;
 
@@ -15,16 +15,16 @@ use crate::work::{System, WORKS, Work};
 
 /// Usual number of rounds.
 pub const ROUNDS: usize = 5;
-/// A system that needs longer for its turn has stopped.
+/// Time limit for one system's run in a round; a system that exceeds it counts as hung.
 const TURN_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// All that one system did, round by round.
+/// Results of one system, one element per round.
 pub struct Turns<S, T> {
     pub system: S,
     pub turns: Vec<T>,
 }
 
-/// In each round the works in their order.
+/// Results of one system: for each round, one result per workload.
 type Works = Turns<System, Vec<Round>>;
 
 fn rounds(usual: usize) -> Result<usize> {
@@ -37,7 +37,7 @@ fn rounds(usual: usize) -> Result<usize> {
     }
 }
 
-/// Has systems take turns, once a round; `CONCLAVE_BENCH_ROUNDS` says how often, or else `usual`.
+/// Runs each system once per round. The number of rounds is `CONCLAVE_BENCH_ROUNDS`, or `usual` if that is unset.
 pub async fn in_turn<S: Copy, T>(
     usual: usize,
     order: &[S],
@@ -57,7 +57,7 @@ pub async fn in_turn<S: Copy, T>(
     Ok(all)
 }
 
-/// Measures the first peer, ours, and the other peers, in turn.
+/// Measures the systems in this order: the first of `peers`, Conclave, the remaining `peers`.
 pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     let mut order = peers.to_vec();
     order.insert(1.min(order.len()), System::Ours);
@@ -95,13 +95,13 @@ impl Works {
         self.turns.iter().map(move |turn| &turn[place])
     }
 
-    /// The largest share of the machine that others took, in percent.
+    /// Returns the largest share of the machine's CPU that unrelated processes used in any round, in percent.
     fn disturbance(&self, place: usize) -> f64 {
         self.rounds(place).map(|round| round.used.others * 100.0).fold(0.0, f64::max)
     }
 }
 
-/// The gate's row.
+/// Builds the row with the ratio of Conclave to another system, and its target if there is one.
 fn ratio(place: usize, work: Work, ours: &Works, peer: &Works) -> Row {
     let (what, ratios) = if work.is_sequential() {
         ("p50", Ratios::of(ours.rounds(place).map(p50_ms), peer.rounds(place).map(p50_ms)))
@@ -116,7 +116,8 @@ fn ratio(place: usize, work: Work, ours: &Works, peer: &Works) -> Row {
     }
 }
 
-/// A row that holds a figure of ours against that of a peer; `others` is the share of the machine in percent.
+/// Builds a row that compares Conclave with another system. `others` is the CPU share of unrelated processes, in
+/// percent.
 pub fn ratio_row(figure: &str, config: &str, ratios: &Ratios, others: f64, peer: System) -> Row {
     let detail = format!("{}; others took up to {others:.0}% of the machine", ratios.each());
     let versions = format!("{} to {}", System::Ours.version(), peer.version());
@@ -129,7 +130,7 @@ fn p50_ms(round: &Round) -> f64 {
     round.latency_us.value_at_quantile(0.5) as f64 / 1e3
 }
 
-/// What one system reached in a work, and what it cost: the round with the middle rate, with all its figures.
+/// Builds the throughput and cost rows of one system for one workload, from the round with the median rate.
 fn figures(place: usize, work: Work, turns: &Works) -> Vec<Row> {
     let (title, config) = (work.title(), work.config());
     let rates: Vec<_> = turns.rounds(place).map(|round| format!("{:.0}", round.rate())).collect();

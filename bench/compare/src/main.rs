@@ -1,10 +1,10 @@
-//! The comparison: three hosts of ours with a gateway and the servers of another system, measured in turn on this machine.
+//! Compares Conclave (three hosts and a gateway) with other systems, measured alternately on this machine.
 //!
-//! A turn starts one system, has it do every work, and ends it, so that no system's idle servers take from another's
-//! turn; five rounds of turns give five ratios for each work. Whatever ends this program ends the servers too.
+//! A turn starts one system, runs every workload on it, and stops it, so that idle servers do not slow another system
+//! down. Five rounds of turns give five ratios for each workload. The servers exit whenever this program exits.
 //!
-//! Start with [`comparison`]; [`work`] says what is compared and what we want of it, [`cluster`] what a system must be
-//! able to do; [`yjs`] has works of its own.
+//! Start with [`comparison`]. [`work`] defines the workloads and their targets, and [`cluster`] the trait that each
+//! system implements. [`yjs`] has its own workloads.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod before;
@@ -37,7 +37,7 @@ cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all work
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
 
-/// One thread, as for our own figures; the peers' clients may have threads of their own.
+/// Runs on one thread, like Conclave's own benchmarks. Client libraries of other systems may start more threads.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_default();

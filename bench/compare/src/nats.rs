@@ -1,6 +1,6 @@
-//! Three servers of NATS with JetStream: streams in files on all three, each item gone once it is acknowledged.
+//! Runs three NATS JetStream servers. Streams are file-backed with three replicas, and acknowledged items are deleted.
 //!
-//! Clients connect to the server that leads what they use, which spares them a hop: the best case of NATS.
+//! Clients connect to the leader of their stream or consumer, which saves a hop and is the best case for NATS.
 
 use std::pin::pin;
 use std::process::Command;
@@ -27,16 +27,17 @@ use tokio::time::Instant;
 use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
 use crate::servers::{SERVERS, all_run, listens, processes, start};
 
-/// Names the server's binary; the task that starts us has built it.
+/// Environment variable with the path of the NATS server binary, which `cargo xtask bench nats` builds.
 const BINARY: &str = "CONCLAVE_NATS_SERVER";
-/// All consumers together are one to the stream.
+/// Name of the single JetStream consumer that all consuming clients share.
 pub const CONSUMER: &str = "workers";
-/// Confirmed acks of one client that may be under way: as many items as one of ours has, in its receive and its ack.
+/// Maximum unconfirmed acks per client. Matches a Conclave consumer, which has one batch in a receive and one in an
+/// ack.
 pub const ACKS_IN_FLIGHT: usize = 2 * BATCH;
-/// More than all clients can have under way, so that the server's default of 1,000 does not hold them up.
+/// Exceeds what all clients together can have in flight, so that the server's default of 1,000 does not throttle them.
 const MAX_ACK_PENDING: i64 = 4_096;
 
-/// When the servers sync what they write.
+/// The fsync policy of the NATS servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fsync {
     AsItComes,
@@ -56,7 +57,7 @@ fn binary() -> Result<String> {
 pub struct Nats {
     pub servers: Vec<Process>,
     addresses: Vec<String>,
-    /// Goes after the servers.
+    /// Declared last, so that it is deleted after the servers have stopped.
     _folder: TempDir,
 }
 
@@ -86,7 +87,7 @@ impl Nats {
         Ok(async_nats::connect(&self.addresses[server]).await?)
     }
 
-    /// Makes a stream, waits until all three have it, and returns which server leads it.
+    /// Creates a stream, waits until all three servers have it, and returns the index of its leader.
     pub async fn stream(&self, name: &str) -> Result<usize> {
         let context = jetstream::new(self.connect(0).await?);
         let config = || Config {
@@ -97,7 +98,7 @@ impl Nats {
             num_replicas: SERVERS,
             ..Config::default()
         };
-        // Until the servers have elected who makes streams, this is refused.
+        // Creating a stream fails until the servers have elected a metadata leader.
         eventually("a stream", || async { Ok(context.create_stream(config()).await?) }).await?;
         eventually("a stream on three servers", || async {
             let mut stream = context.get_stream(name).await?;
@@ -106,7 +107,7 @@ impl Nats {
         .await
     }
 
-    /// Makes the one consumer of a stream and returns which server leads it.
+    /// Creates the stream's only consumer and returns the index of the server that leads it.
     pub async fn consumer(&self, stream: &str) -> Result<usize> {
         let context = jetstream::new(self.connect(0).await?);
         let config = || pull::Config {
@@ -141,7 +142,7 @@ fn configuration(name: &str, address: &str, index: usize, routes: &[String], sto
     )
 }
 
-/// Who leads, once the two others have all that the leader has.
+/// Returns the index of the leader. Fails unless both followers have caught up.
 fn leader(group: Option<&ClusterInfo>) -> Result<usize> {
     let group = group.context("not replicated")?;
     let current = group.replicas.iter().filter(|replica| replica.current && !replica.offline).count();
@@ -197,10 +198,10 @@ impl Sender for Publisher {
     }
 }
 
-/// Pulls and acknowledges until the round is over.
+/// Pulls and acknowledges messages until the round is over.
 ///
-/// The ack is a request: the server's answer confirms it. The client's own `double_ack` is the same on the wire, and
-/// subscribes anew for every answer, which costs both sides more.
+/// Each ack is sent as a request, so the server's reply confirms it. The client library's `double_ack` sends the same
+/// ack, but creates a new subscription for every reply, which costs both sides more.
 async fn consume(client: Client, consumer: PullConsumer, mut share: Share) -> Result<Share> {
     let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
     let mut acks = FuturesUnordered::new();
@@ -219,7 +220,7 @@ async fn consume(client: Client, consumer: PullConsumer, mut share: Share) -> Re
     }
 }
 
-/// Returns when it began.
+/// Acknowledges a delivery and returns the time at which the ack started.
 pub async fn acknowledge(client: &Client, delivery: Option<Subject>) -> Result<Instant> {
     let begun = Instant::now();
     let delivery = delivery.context("a message that is no delivery")?;

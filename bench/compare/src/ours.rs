@@ -1,4 +1,4 @@
-//! Our own cluster, measured as `cargo xtask bench send` and `receive` do, with bytes that do not compress.
+//! Measures Conclave the same way as `cargo xtask bench send` and `receive`, with incompressible payloads.
 
 use anyhow::Result;
 use conclave_bench::bench::Bench;

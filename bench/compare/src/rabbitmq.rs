@@ -1,7 +1,7 @@
-//! Three nodes of RabbitMQ, as Debian packages it, and quorum queues on all three.
+//! Runs three RabbitMQ nodes from the Debian package, with quorum queues replicated on all three.
 //!
-//! Nothing of the machine's own installation is used but the program: folders, ports, cookie and the Erlang port mapper
-//! are this cluster's. A queue is led by the node on which it is declared, and clients connect to that one.
+//! Only the executables of the installed package are used; the cluster has its own folders, ports, cookie and Erlang
+//! port mapper. The node on which a queue is declared becomes its leader, and clients connect to that node.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -34,12 +34,12 @@ use tokio::time::Instant;
 use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
 use crate::servers::{BOUND_TO_US, SERVERS, all_run, listens, processes, start};
 
-/// Where the package puts the program, in a folder that names its version.
+/// Install directory of the Debian package. The server is in a subfolder named after its version.
 const INSTALLED: &str = "/usr/lib/rabbitmq/lib";
 const NAME: &str = "rabbitmq_server-";
-/// Lets Erlang's nodes find each other; Debian's.
+/// The Erlang port mapper from Debian, through which Erlang nodes find each other.
 const PORT_MAPPER: &str = "epmd";
-/// Deliveries of one client that may be unacknowledged: as many as one of ours has.
+/// Maximum unacknowledged deliveries per client; the same as for a Conclave consumer.
 const PREFETCH: u16 = 2 * BATCH as u16;
 /// The node that queues are declared on.
 const LEADER: usize = 0;
@@ -62,13 +62,13 @@ pub struct RabbitMq {
     nodes: Vec<Process>,
     addresses: Vec<String>,
     surroundings: Surroundings,
-    /// Goes after the nodes, which know each other by it.
+    /// Dropped after the nodes, which need it to find each other.
     _port_mapper: Process,
-    /// Goes last.
+    /// Dropped last, after all processes have stopped.
     _folder: TempDir,
 }
 
-/// What all nodes and their operator's command find in their environment.
+/// Environment shared by all RabbitMQ nodes and `rabbitmqctl`.
 struct Surroundings {
     programs: PathBuf,
     home: PathBuf,
@@ -89,7 +89,7 @@ impl RabbitMq {
         let surroundings = Surroundings { programs, home: folder.path().to_owned(), mapper_port };
         surroundings.write_cookie()?;
         let mut nodes = Vec::with_capacity(SERVERS);
-        // The others join the first, so it has to be there.
+        // The other nodes join the first node, so it must be running before they start.
         for (index, address) in addresses.iter().enumerate() {
             nodes.push(surroundings.start_node(index, address)?);
             eventually("a node of RabbitMQ", || async { listens(address) }).await?;
@@ -103,7 +103,7 @@ impl RabbitMq {
         Ok(Connection::connect(&uri, ConnectionProperties::default()).await?)
     }
 
-    /// Makes a queue and sees that all three nodes hold it.
+    /// Creates a queue and waits until all three nodes have a replica of it.
     async fn queue(&self, name: &str) -> Result<()> {
         let channel = self.connect().await?.create_channel().await?;
         let mut arguments = FieldTable::default();
@@ -123,7 +123,8 @@ fn node_name(index: usize) -> String {
 }
 
 impl Surroundings {
-    /// What lets nodes and commands in; Erlang refuses one that others can read.
+    /// Writes the Erlang cookie that authenticates nodes and commands. Erlang rejects a cookie that other users can
+    /// read.
     fn write_cookie(&self) -> Result<()> {
         let cookie = self.home.join(".erlang.cookie");
         fs::write(&cookie, format!("compare{}", std::process::id()))?;
@@ -137,9 +138,9 @@ impl Surroundings {
             ("HOME", self.home.display().to_string()),
             ("ERL_EPMD_PORT", self.mapper_port.clone()),
             ("ERL_EPMD_ADDRESS", "127.0.0.1".to_owned()),
-            // Nobody starts a port mapper of its own when ours is gone: it would outlive us.
+            // Keeps nodes from starting their own port mapper, which would outlive this program.
             ("ERL_FLAGS", "-start_epmd false".to_owned()),
-            // The machine's own settings do not count here.
+            // Ignore the machine's own RabbitMQ configuration.
             ("RABBITMQ_CONF_ENV_FILE", nothing.clone()),
             ("RABBITMQ_ADVANCED_CONFIG_FILE", nothing),
         ]
@@ -163,14 +164,14 @@ impl Surroundings {
             ("RABBITMQ_LOG_BASE", shown(&folder)),
             ("RABBITMQ_LOGS", "-".to_owned()),
             ("RABBITMQ_PID_FILE", shown(&folder.join("pid"))),
-            // With input allowed the start script becomes the node, instead of waiting beside it; there is none.
+            // With input allowed, the start script execs the node instead of forking it. No input is actually sent.
             ("RABBITMQ_ALLOW_INPUT", "1".to_owned()),
             ("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-noinput".to_owned()),
         ]);
         start(&name, &[&shown(&self.programs.join("rabbitmq-server"))], &environment, &self.home)
     }
 
-    /// Whether all nodes are up and hold the queue, as its leader says.
+    /// Fails unless the queue's leader reports that all nodes are online and have a replica of the queue.
     fn check_queue(&self, name: &str) -> Result<()> {
         let [program, bound @ ..] = BOUND_TO_US;
         let mut command = Command::new(program);
@@ -263,7 +264,7 @@ impl Sender for Publisher {
     }
 }
 
-/// Consumes, and acknowledges each delivery by itself, until the round is over.
+/// Consumes until the round is over, acknowledging each delivery separately.
 async fn consume(connection: Connection, channel: Channel, queue: ShortString, mut share: Share) -> Result<Share> {
     let options = BasicConsumeOptions::default();
     let mut deliveries: Consumer = channel.basic_consume(queue, "".into(), options, FieldTable::default()).await?;
@@ -285,7 +286,7 @@ async fn consume(connection: Connection, channel: Channel, queue: ShortString, m
     Ok(share)
 }
 
-/// Returns when it began, once the ack is written.
+/// Writes an ack and returns the time at which the ack started.
 async fn acknowledge(delivery: Acker) -> Result<Instant> {
     let begun = Instant::now();
     ensure!(delivery.ack(BasicAckOptions::default()).await?, "an ack was not taken");

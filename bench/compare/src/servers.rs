@@ -1,4 +1,4 @@
-//! The processes of a peer: how they are started, and how they are named in results.
+//! Starts the server processes of other systems and names them for the results.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -8,14 +8,14 @@ use conclave_tests::process::{Launch, Process};
 
 use crate::cluster::Processes;
 
-/// Servers of a peer's cluster; as many as we have hosts.
+/// Number of servers in another system's cluster; equals the number of Conclave hosts.
 pub const SERVERS: usize = 3;
-/// Before a command: it becomes that command, which is killed when this program ends, however that is.
+/// Command prefix that makes the kernel kill the command when this program exits for any reason.
 pub const BOUND_TO_US: [&str; 3] = ["setpriv", "--pdeathsig", "KILL"];
 
 /// Starts a process that ends when it is dropped, and also when this program is killed.
 ///
-/// The command must become the server itself, without a process between.
+/// The command must be or exec the server itself, without an intermediate process.
 pub fn start(name: &str, command: &[&str], environment: &[(&str, String)], folder: &Path) -> Result<Process> {
     let launch = Launch {
         command: BOUND_TO_US.iter().chain(command).map(|word| (*word).to_owned()).collect(),
@@ -26,12 +26,12 @@ pub fn start(name: &str, command: &[&str], environment: &[(&str, String)], folde
     Ok(process)
 }
 
-/// Fails as long as nobody listens there.
+/// Fails if `address` does not accept TCP connections.
 pub fn listens(address: &str) -> Result<()> {
     TcpStream::connect(address).map(drop).with_context(|| format!("nobody listens on {address}"))
 }
 
-/// Fails with the end of its log once a server has ended.
+/// Fails if a server has exited, with the tail of that server's log.
 pub fn all_run(servers: &mut [Process]) -> Result<()> {
     for server in servers {
         if let Some(status) = server.ended()? {
@@ -44,7 +44,7 @@ pub fn all_run(servers: &mut [Process]) -> Result<()> {
     Ok(())
 }
 
-/// Named by what they are to the queue that `leader` leads.
+/// Lists the load generator and the servers, named by role: the server at index `leader`, then the followers.
 pub fn processes(servers: &[Process], leader: usize) -> Result<Processes> {
     let mut named = vec![("generator".to_owned(), std::process::id())];
     let mut order: Vec<usize> = (0..servers.len()).collect();

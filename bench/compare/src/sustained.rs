@@ -1,7 +1,8 @@
-//! Batches of several sizes by eight clients, each with one outstanding: ours beside JetStream, as it comes and synced.
+//! Compares Conclave with JetStream (default and always-fsync) on batches of several sizes. Eight clients each keep one
+//! batch in flight.
 //!
-//! The clients, their batches and what is counted are those of `cargo xtask bench sustained`, in a closed loop. Each
-//! size has queues of its own, which are deleted after it so that the disk does not fill.
+//! Clients, batches and counters are those of `cargo xtask bench sustained`, in a closed loop. Each batch size uses its
+//! own queues, which are deleted afterwards so that the disk does not fill.
 
 mod nats;
 mod ours;
@@ -22,17 +23,17 @@ use crate::comparison::in_turn;
 use crate::nats::{Fsync, Nats};
 use crate::work::System;
 
-/// Rounds unless more are asked for: one takes ten minutes.
+/// Default number of rounds. One round takes ten minutes.
 const ROUNDS: usize = 1;
 const LENGTH: Duration = Duration::from_secs(30);
-/// Neighbours in time: ours is between the peers that it is held against.
+/// Conclave runs between the two NATS configurations, so that it is close in time to both.
 const ORDER: [System; 3] = [System::Nats(Fsync::AsItComes), System::Ours, System::Nats(Fsync::Always)];
 
 /// A running system.
 pub trait Site {
     type Queues: Queues;
 
-    /// Makes a queue for each client.
+    /// Creates a queue for each client.
     async fn create(&self, prefix: &str) -> Result<Self::Queues>;
 
     fn processes(&self) -> Result<Processes>;
@@ -41,14 +42,14 @@ pub trait Site {
 /// Queues with one sender and one consumer each.
 pub trait Queues {
     type Sender: BatchSender;
-    /// Receive and acknowledge until they are dropped.
+    /// Consumers that receive and acknowledge items until this value is dropped.
     type Consumers;
 
     fn senders(&self) -> Vec<Self::Sender>;
 
     fn consumers(&self) -> Self::Consumers;
 
-    /// Deletes the queues with all that waits in them.
+    /// Deletes the queues, including any remaining items.
     async fn delete(self) -> Result<()>;
 }
 
@@ -56,7 +57,7 @@ pub trait Queues {
 #[derive(Clone)]
 pub struct Sent {
     phase: Phase,
-    /// Share of the machine that others took.
+    /// Share of the machine's CPU that unrelated processes used.
     others: f64,
 }
 
@@ -66,7 +67,7 @@ pub async fn run() -> Result<Vec<Row>> {
     Ok(rows::rows(&ours[0], &peers))
 }
 
-/// Has a system send batches of all sizes.
+/// Starts a system and measures it with every batch size.
 async fn turn(system: System) -> Result<Vec<Sent>> {
     match system {
         System::Ours => Box::pin(all_sizes(Bench::start().await?)).await,

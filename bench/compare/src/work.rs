@@ -1,4 +1,4 @@
-//! What is compared, between whom, and what we want of it.
+//! Defines the compared queue systems, the workloads, and the target ratios.
 
 use conclave_bench::report::{OURS, Target};
 use conclave_bench::{receive, send};
@@ -6,26 +6,26 @@ use conclave_bench::{receive, send};
 use crate::nats::{self, Fsync};
 use crate::{before, rabbitmq};
 
-/// Who does the work.
+/// A system under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
     Ours,
-    /// An earlier build of ours.
+    /// An earlier build of Conclave.
     Before,
     Nats(Fsync),
     RabbitMq,
 }
 
-/// Something that every system does in its turn.
+/// A workload that is run on every system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
-    /// Durable sends by so many clients of so many in flight each.
+    /// Durable sends by `clients` clients, each with `window` sends in flight.
     Send { clients: usize, window: usize },
-    /// A queue is emptied and its items acknowledged.
+    /// Consumers drain a queue and acknowledge its items.
     Receive,
 }
 
-/// In the order of a turn. The receive is the last because it begins with the longest fill.
+/// All workloads, in the order they run. Receive is last because it starts with the longest queue fill.
 pub const WORKS: [Work; 4] = [
     Work::Send { clients: 1, window: 1 },
     Work::Send { clients: 1, window: 256 },
@@ -53,7 +53,7 @@ impl System {
         }
     }
 
-    /// What is synced before a write is acknowledged.
+    /// Describes the fsync that the system performs before it acknowledges a write.
     pub fn fsync(self) -> &'static str {
         match self {
             System::Ours | System::Before => "majority",
@@ -79,12 +79,12 @@ impl Work {
         }
     }
 
-    /// Whether it is one client that waits for each answer: then its latency is compared, not the rate.
+    /// True for a single client that waits for each reply. Such a workload compares latency instead of rate.
     pub fn is_sequential(self) -> bool {
         matches!(self, Work::Send { clients: 1, window: 1 })
     }
 
-    /// What is peculiar to how a system does it.
+    /// Returns a note for the results on how `system` runs this workload.
     pub fn remark(self, system: System) -> &'static str {
         match (self, system) {
             (Work::Receive, System::RabbitMq) => "consumers=4; acks written, the protocol confirms none",
@@ -94,7 +94,7 @@ impl Work {
         }
     }
 
-    /// What ours should be, as a ratio to the peer's.
+    /// Returns the target for the ratio of Conclave's result to that of `peer`.
     pub fn gate(self, peer: System) -> Option<Target> {
         match (peer, self) {
             (System::Before, work) => Some(if work.is_sequential() { before::LATENCY } else { before::RATE }),

@@ -1,8 +1,8 @@
-//! Documents: ours beside servers of Yjs, by WebSocket as editors do.
+//! Compares Conclave's documents with other Yjs servers, over WebSocket as editors use them.
 //!
-//! The clients are the same for every server: they speak y-protocols, count what comes ([`update`]) and keep no document.
-//! Ours is three hosts and a gateway; a peer is one process of Node. Start with [`work`], which says what is compared and
-//! what we want of it; [`sites`] and [`ours`] are who does it.
+//! All servers get the same clients, which speak y-protocols, count the received content ([`update`]) and keep no
+//! document. Conclave runs as three hosts and a gateway; each other server is one Node process. Start with [`work`],
+//! which defines the workloads and targets; [`sites`] and [`ours`] run the servers.
 
 mod broadcast;
 mod client;
@@ -28,10 +28,10 @@ use paper::Paper;
 use sites::{Kit, Peer, Site};
 use work::{GROUPS, System, WORKS, Work};
 
-/// The document that the paper is typed into.
+/// Name of the document into which the recorded editing trace of a paper is replayed.
 const PAPER: &str = "paper";
 
-/// All that one system did in a turn.
+/// Results of one system in one round.
 #[derive(Default)]
 pub struct Turn {
     rounds: Vec<(Work, Round)>,
@@ -44,15 +44,16 @@ impl Turn {
     }
 }
 
-/// What every turn needs.
+/// Inputs shared by the runs of all systems.
 struct Setting {
     kit: Kit,
     paper: Paper,
-    /// Groups of works that are asked for.
+    /// Workload groups selected on the command line.
     asked: Vec<String>,
 }
 
-/// Measures Hocuspocus, ours and y-websocket in turn, in all works or those of some groups.
+/// Measures Hocuspocus, Conclave and y-websocket alternately, on the given workload groups or, if none is given, on
+/// all.
 pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     for group in groups {
         ensure!(GROUPS.contains(&group.as_str()), "there is no `{group}`; there are {}", GROUPS.join(", "));
@@ -83,10 +84,10 @@ impl Setting {
         self.asked.iter().any(|asked| asked == group)
     }
 
-    /// What systems are compared in.
+    /// Runs the selected workloads that are compared between systems.
     async fn works(&self, system: System, site: &impl Site) -> Result<Turn> {
         let mut turn = Turn::default();
-        // Who has the paper open keeps it in a server's memory.
+        // An open reader keeps the document in the server's memory.
         let mut reader = None;
         if self.wants("open") && !self.wants("paper") {
             reader = Some(paper::replay(site, PAPER, &self.paper).await?.1);

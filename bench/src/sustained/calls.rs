@@ -1,4 +1,4 @@
-//! Makes calls and counts their results. A call that is refused for overload is repeated after the delay it was told.
+//! Makes calls and counts their results. A call rejected for overload is retried after the delay that the server gives.
 
 use std::time::Duration;
 
@@ -10,22 +10,22 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::load::LONGEST_US;
 
-/// Longest wait for one answer.
+/// Timeout for one attempt.
 const CALL_WITHIN: Duration = Duration::from_secs(60);
-/// Wait after a call that failed, so that a client does not fail thousands of times a second.
+/// Delay after a failed call, so that a client does not fail thousands of times per second.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Wait after a refusal that names no delay, and the shortest after one that does.
+/// Retry delay if the server gives none. `SHORTEST_DELAY` is the minimum if it gives one.
 const USUAL_DELAY: Duration = Duration::from_millis(100);
 const SHORTEST_DELAY: Duration = Duration::from_millis(1);
 
-/// Result of a call without success.
+/// The ways in which a call can fail.
 #[derive(Debug)]
 pub enum Failure {
-    /// Refused without effect; it may be repeated after the delay.
+    /// Rejected without effect; the call may be retried after the delay.
     Overloaded(Duration),
-    /// It may have had its effect or not.
+    /// The call may or may not have taken effect.
     OutcomeUnknown(String),
-    /// Refused for another reason.
+    /// Rejected for a reason other than overload.
     Refused(String),
 }
 
@@ -33,26 +33,26 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         match error.reason {
             Some(ErrorReason::Overloaded) => Failure::Overloaded(error.retry_after.unwrap_or(USUAL_DELAY)),
-            // Without a reason it is not the cluster that answered: the connection was lost.
+            // An error without a reason did not come from the cluster: the connection was lost.
             Some(ErrorReason::OutcomeUnknown) | None => Failure::OutcomeUnknown(error.to_string()),
             Some(reason) => Failure::Refused(format!("{reason:?}: {error}")),
         }
     }
 }
 
-/// Counts and latencies.
+/// Result counts and latencies of a set of calls.
 #[derive(Debug, Clone)]
 pub struct Calls {
-    /// From the intended time to the last answer, with the delays between repetitions.
+    /// Latency from the scheduled time to the final reply, including retry delays.
     pub latency_us: Histogram<u64>,
-    /// From the first attempt to the last answer: what the cluster took, without the wait for earlier calls of the client.
+    /// Latency from the first attempt to the final reply. Excludes waiting for the client's earlier calls.
     pub answered_us: Histogram<u64>,
     pub acknowledged: u64,
-    /// Refusals with `OVERLOADED`; one call may have several.
+    /// Number of `OVERLOADED` rejections; one call may get several.
     pub overloaded: u64,
     pub unknown: u64,
     pub refused: u64,
-    /// Calls that were due and had not been taken when the time was over.
+    /// Number of scheduled calls that the cluster had not accepted when time ran out.
     pub unsent: u64,
     /// Text of the first failure.
     pub first_failure: Option<String>,
@@ -80,7 +80,7 @@ impl Calls {
         self.record(took);
     }
 
-    /// Counts a call that waited in vain; its latency is at least what it has waited.
+    /// Counts an abandoned call, recording the time it waited as a lower bound of its latency.
     pub fn give_up(&mut self, waited: Duration) {
         self.unsent += 1;
         self.record(waited);
@@ -131,12 +131,12 @@ impl Calls {
         self.latency_us.max() as f64 / 1e3
     }
 
-    /// Time from the first attempt to the last answer at a quantile, in milliseconds.
+    /// Returns the given quantile of the time from first attempt to final reply, in milliseconds.
     pub fn answered_ms(&self, quantile: f64) -> f64 {
         self.answered_us.value_at_quantile(quantile) as f64 / 1e3
     }
 
-    /// Counts of everything but acknowledgements, as text.
+    /// Formats the counts of rejected, failed and unsent calls.
     pub fn troubles(&self) -> String {
         let counts = [
             (self.overloaded, "overloaded"),
@@ -150,7 +150,7 @@ impl Calls {
     }
 }
 
-/// Makes a call and counts it; repeats it after each refusal for overload, until `until`.
+/// Makes a call and records its result. Retries after each overload rejection, up to the deadline `until`.
 pub async fn call<T, F>(calls: &Mutex<Calls>, due: Instant, until: Instant, attempt: impl Fn() -> F) -> Option<T>
 where
     F: Future<Output = Result<T, Failure>>,
@@ -192,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    /// Makes one call whose attempts end as told; the clock only moves while all wait.
+    /// Makes one call whose attempts return the given results. The paused clock advances only while all tasks wait.
     async fn outcome(attempts: [Result<(), Failure>; 2], within: Duration) -> Calls {
         let calls = Mutex::new(Calls::default());
         let left = Cell::new(Some(attempts.into_iter()));

@@ -1,6 +1,7 @@
-//! Our own cluster under sustained load: rooms with a client each, and consumers beside them.
+//! Clients for sustained load on Conclave: one sender and one consumer per room.
 //!
-//! All calls are unary and go through the gateway, without a `request_id`: a lost leader shows as an unknown outcome.
+//! All calls are unary and go through the gateway. They carry no `request_id`, so losing a leader gives an unknown
+//! outcome.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,20 +28,20 @@ use crate::receive::BATCH;
 const QUEUE: &str = "items";
 /// Longest wait of a receive for its first item.
 const RECEIVE_WAIT: prost_types::Duration = prost_types::Duration { seconds: 1, nanos: 0 };
-/// Wait after a receive that failed.
+/// Delay after a failed receive.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Time to repeat an acknowledgement that is refused for overload. Its lease ends then.
+/// Time limit for retrying an ack that is rejected for overload. The delivery's lease expires after this time.
 const ACK_WITHIN: Duration = Duration::from_secs(30);
 
-/// Rooms of one work.
+/// The rooms used by one workload.
 pub struct Rooms {
     names: Vec<String>,
-    /// Two for each room: one sends, one consumes.
+    /// Two clients per room: a sender and a consumer.
     clients: Vec<[Client; 2]>,
 }
 
 impl Rooms {
-    /// Makes the rooms; `prefix` tells them from those of other works.
+    /// Creates the rooms. `prefix` keeps their names distinct from those of other workloads.
     pub async fn create(bench: &Bench, prefix: &str) -> Result<Rooms> {
         let names: Vec<String> = (0..ROOMS).map(|index| format!("{prefix}-{index}")).collect();
         let mut clients = Vec::with_capacity(ROOMS);
@@ -66,7 +67,7 @@ impl Rooms {
         Consumers { counts, _tasks: tasks }
     }
 
-    /// Deletes the rooms with all that waits in them.
+    /// Deletes the rooms, including any queued items.
     pub async fn delete(self) -> Result<()> {
         for (name, [client, _]) in self.names.iter().zip(&self.clients) {
             let request = DeleteRoomRequest { name: format!("rooms/{name}"), ..Default::default() };
@@ -95,7 +96,7 @@ impl BatchSender for Sender {
     }
 }
 
-/// One consumer for each room; dropping them ends them.
+/// One consumer task per room. Dropping this value stops the tasks.
 pub struct Consumers {
     counts: Arc<Counts>,
     _tasks: JoinSet<()>,
@@ -107,11 +108,11 @@ struct Counts {
     items: AtomicU64,
 }
 
-/// Work of all consumers in some time.
+/// Totals of all consumers over a period.
 pub struct Consumed {
-    /// Acks, and the receives that failed.
+    /// Results of all ack calls, plus failed receive calls.
     pub acks: Calls,
-    /// Items that were acknowledged.
+    /// Number of acknowledged items.
     pub items: u64,
 }
 
@@ -123,8 +124,8 @@ impl Consumers {
     }
 }
 
-/// Receives and acknowledges until it is dropped. The next receive does not wait for the last ack: a consumer with two round
-/// trips for each batch falls behind a sender with one, and the rate of sends would then be one that cannot last.
+/// Receives and acknowledges until dropped. Receives overlap with acks: a consumer that needs two round trips per batch
+/// would fall behind a sender that needs one, and the measured send rate would not be sustainable.
 async fn consume(client: Client, queue: String, counts: Arc<Counts>) {
     let (received, mut unacknowledged) = mpsc::channel(1);
     let receiving = async {

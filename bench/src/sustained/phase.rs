@@ -1,7 +1,7 @@
-//! One phase of a work: clients that each have one batch outstanding, as fast as they can or at a fixed rate.
+//! Runs one phase of a workload: each client keeps one batch in flight, either as fast as possible or at a fixed rate.
 //!
-//! At a fixed rate a call counts from the time at which it was due. A client that is held up by a slow call sends the
-//! next ones late, and their latency tells so.
+//! At a fixed rate, latency counts from a call's scheduled time. A slow call delays the client's next calls, and their
+//! latency includes that delay.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -23,9 +23,9 @@ use crate::open_loop::wait_until_due;
 
 /// Time between two lines of progress, and between two points of the plot.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Calls of one client that may be due and not sent yet. A cluster that falls further behind gets no more.
+/// Maximum scheduled but unsent calls per client. If a client falls further behind, no more calls are scheduled.
 const MAX_BEHIND: usize = 1 << 17;
-/// Time after a phase for calls that were due in it.
+/// Extra time after a phase to send the calls that were scheduled within it.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// A client that sends batches.
@@ -34,12 +34,12 @@ pub trait BatchSender: Send + Sync + 'static {
     fn send(&self, items: Vec<Bytes>) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
-/// Rule for the beginning of calls.
+/// Determines when calls start.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Pace {
-    /// The next call begins when the last one has ended.
+    /// Closed loop: each call starts when the previous one has ended.
     Closed,
-    /// So many calls a second by all clients together.
+    /// A fixed number of calls per second, over all clients.
     Rate(f64),
 }
 
@@ -50,7 +50,7 @@ pub struct Plan {
     pub pace: Pace,
 }
 
-/// Calls that ended in some seconds of a phase.
+/// The calls that completed in one reporting interval of a phase.
 #[derive(Debug, Clone)]
 pub struct Interval {
     /// End of the interval, from the beginning of the phase.
@@ -79,20 +79,20 @@ impl fmt::Display for Interval {
 #[derive(Debug, Clone)]
 pub struct Phase {
     pub calls: Calls,
-    /// Until the last call has ended.
+    /// Duration of the phase, up to the end of its last call.
     pub seconds: f64,
     pub intervals: Vec<Interval>,
-    /// Reason for an end before the planned time.
+    /// The reason, if the phase ended earlier than planned.
     pub ended_early: Option<String>,
 }
 
 impl Phase {
-    /// Acknowledged calls a second.
+    /// Returns the number of acknowledged calls per second.
     pub fn rate(&self) -> f64 {
         self.calls.acknowledged as f64 / self.seconds
     }
 
-    /// Items and bytes a second, the longest call and all errors, as text.
+    /// Formats items and bytes per second, the maximum latency, and the error counts.
     pub fn summary(&self, batch: Batch) -> String {
         let items = self.rate() * batch.items as f64;
         let mib = self.rate() * batch.bytes() as f64 / (1 << 20) as f64;
@@ -104,9 +104,9 @@ impl Phase {
 /// State that all clients of a phase share.
 struct Shared {
     batch: Batch,
-    /// No call is due from then on; sooner than planned if the phase is ended early.
+    /// Time after which no call is scheduled. Moved earlier if the phase is ended early.
     until: Mutex<Instant>,
-    /// Calls of the present interval.
+    /// Calls of the current interval.
     calls: Mutex<Calls>,
 }
 
@@ -120,7 +120,7 @@ impl Shared {
     }
 }
 
-/// Runs a phase and returns it with its clients; `watch` sees each interval and may end the phase with a reason.
+/// Runs a phase and returns its results and the clients. `watch` is called for each interval and may end the phase.
 pub async fn run<S: BatchSender>(
     clients: Vec<S>,
     plan: Plan,
@@ -156,12 +156,12 @@ pub async fn run<S: BatchSender>(
         }
     }
     if !shared.calls.lock().latency_us.is_empty() || phase.intervals.is_empty() {
-        // Nothing is left that a reason could end.
+        // The phase is already over, so a request to end it is ignored.
         let _ = watch(phase.close_interval(&shared, begun, &mut last));
     }
     phase.seconds = begun.elapsed().as_secs_f64();
     if let Some(pacer) = pacer {
-        // It has ended: the clients went on until it closed their channels.
+        // This does not block: the clients ran until the pacing thread closed their channels.
         pacer.join().ok().context("the pacing thread panicked")?;
     }
     Ok((phase, clients))
@@ -194,9 +194,9 @@ async fn send<S: BatchSender>(client: S, mut bodies: Bodies, mut starts: Starts,
 
 /// Times at which a client begins its calls.
 enum Starts {
-    /// At once, until the phase is over.
+    /// Each call starts immediately, until the phase is over.
     Closed,
-    /// At the times that the pacing thread gives.
+    /// Calls start at the times sent by the pacing thread.
     Paced(mpsc::Receiver<Instant>),
 }
 
@@ -222,7 +222,7 @@ fn starts(pace: Pace, clients: usize, begun: Instant, shared: &Arc<Shared>) -> R
     Ok((receivers.into_iter().map(Starts::Paced).collect(), Some(pacer)))
 }
 
-/// Tells clients in turn to begin a call, until the phase is over or one of them is too far behind.
+/// Schedules calls round-robin over the clients, until the phase is over or a client is too far behind.
 fn give_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
     for index in 0.. {
         let due = begun + due_after(index, rate);
@@ -233,7 +233,7 @@ fn give_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], sha
     }
 }
 
-/// Time from the beginning to the call with this index.
+/// Returns the scheduled time of call `index`, relative to the start of the phase.
 fn due_after(index: u64, rate: f64) -> Duration {
     Duration::from_secs_f64(index as f64 / rate)
 }
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(due_after(3_600 * 700, 700.0), Duration::from_secs(3_600));
     }
 
-    /// Takes a second for each batch.
+    /// A sender that takes one second per batch.
     struct Slow;
 
     impl BatchSender for Slow {

@@ -1,4 +1,4 @@
-//! Rows of a work: its highest rate, the figures at 70% of it, and what they are held against.
+//! Builds a workload's result rows: its maximum rate, the results at 70% of that rate, and their targets.
 
 use super::work::{BACKLOG_BYTES, Work};
 use super::{Consumed, Loaded};
@@ -10,12 +10,12 @@ const BACKLOG: &str = "backlog on each host";
 
 const P99_MS: f64 = 50.0;
 const LONGEST_MS: f64 = 250.0;
-/// A host is made for a machine with as much.
+/// Memory target: a host is designed to run on a machine with this much memory.
 const MEMORY_MIB: f64 = 1_024.0;
-/// L0 files of all families before their compaction begins, twice, and the other levels of 5 GiB.
+/// Target for SST files: twice the L0 compaction trigger of all column families, plus 5 GiB in the other levels.
 const SST_FILES: f64 = 300.0;
 
-/// Results of a work.
+/// Results of both phases of a workload.
 pub struct Measured {
     pub work: Work,
     pub highest: Loaded,
@@ -59,7 +59,7 @@ impl Measured {
         self.row(work, loaded.phase.rate(), "calls/s").latency(&loaded.phase.calls.latency_us).detail(detail)
     }
 
-    /// Rows with the targets at 70% of the highest rate.
+    /// Builds the rows that have targets, all measured at 70% of the maximum rate.
     fn gates(&self) -> Vec<Row> {
         let loaded = &self.paced;
         let readings = &loaded.readings;

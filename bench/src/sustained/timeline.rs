@@ -1,4 +1,4 @@
-//! Latency over time as a picture: a panel for each work, all with the same logarithmic axis of latency.
+//! Plots latency over time: one panel per workload, all with the same logarithmic latency axis.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use crate::summary::thousands;
 
 const COLUMNS: usize = 2;
 const PANEL: (u32, u32) = (480, 300);
-/// A line with more points is drawn thin and without marks, which would cover each other.
+/// A line with more points than this is drawn thin and without markers, which would overlap.
 const MARKED_POINTS: usize = 60;
-/// Latencies that are drawn; an interval beyond them is drawn at the edge.
+/// Range of the latency axis. Values outside it are clamped.
 const SHORTEST_MS: f64 = 0.1;
 const LONGEST_MS: f64 = 60_000.0;
 
-/// Latencies of one work by the end of each interval.
+/// Latencies of one workload, with one point at the end of each interval.
 struct Panel {
     title: String,
-    /// Second at which the fixed rate began.
+    /// Start of the fixed-rate phase, in seconds.
     paced_from: f64,
     seconds: f64,
     lines: [(&'static str, Vec<(f64, f64)>); 4],
@@ -83,7 +83,7 @@ impl Panel {
             let key = move |(x, y)| PathElement::new(vec![(x, y), (x + 18, y)], color.stroke_width(2));
             chart.draw_series(line)?.label(*name).legend(key);
         }
-        // At the highest rate no call is that short.
+        // The lower left corner is free, because no call is that fast at the maximum rate.
         let place = SeriesLabelPosition::LowerLeft;
         chart.configure_series_labels().position(place).background_style(WHITE.mix(0.8)).draw()?;
         Ok(())

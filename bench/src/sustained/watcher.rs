@@ -1,4 +1,4 @@
-//! Resident memory and SST files of the hosts and free disk, read every second by a thread of its own.
+//! Samples the hosts' resident memory, their SST file counts and free disk space every second, on a separate thread.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,23 +15,23 @@ use crate::usage::{free_disk_bytes, resident_mib};
 
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Figures at one moment.
+/// One sample of resource usage.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Sample {
-    /// Resident memory of the host that has most.
+    /// Largest resident memory of any host.
     pub memory_mib: f64,
-    /// SST files of the host that has most.
+    /// Largest number of SST files on any host.
     pub sst_files: usize,
     pub free_disk_bytes: u64,
 }
 
-/// The last sample, and the largest figures since [`Watcher::begin_anew`].
+/// The last sample, and the peak values since [`Watcher::begin_anew`].
 #[derive(Debug, Clone, Default)]
 pub struct Readings {
     pub last: Sample,
     pub memory_peak_mib: f64,
     pub sst_files_peak: usize,
-    /// Error that ended the sampling, such as a host that has ended.
+    /// The error that stopped the sampling, for example because a host exited.
     pub failure: Option<String>,
 }
 
@@ -87,7 +87,7 @@ impl Watcher {
         self.readings.lock().clone()
     }
 
-    /// Forgets the largest figures so far.
+    /// Resets the peak values.
     pub fn begin_anew(&self) {
         let mut readings = self.readings.lock();
         let last = readings.last;
@@ -106,7 +106,7 @@ fn sample(hosts: &[Host], disk: &Path) -> Result<Sample> {
     Ok(sample)
 }
 
-/// Number of SST files below a folder. Files and folders that go meanwhile do not count.
+/// Counts the SST files under a folder. Files and folders deleted during the scan are skipped.
 fn sst_files(folder: &Path) -> usize {
     let mut files = 0;
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {

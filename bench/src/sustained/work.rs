@@ -1,14 +1,14 @@
-//! The works: sizes of items and batches, and how long each is done.
+//! Defines the sustained workloads: item sizes, batch sizes and durations.
 
 use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-/// Rooms that are sent to, each by one client.
+/// Number of rooms, each with one sending client.
 pub const ROOMS: usize = 8;
 
-/// Items of one call.
+/// Number and size of the items in one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Batch {
     pub items: usize,
@@ -17,7 +17,7 @@ pub struct Batch {
 
 const KIB: usize = 1 << 10;
 
-/// Batches that are sent beside consumers.
+/// Batch sizes of the workloads that have consumers.
 pub const BATCHES: [Batch; 6] = [
     Batch { items: 1, item_bytes: 128 },
     Batch { items: 64, item_bytes: 128 },
@@ -26,31 +26,31 @@ pub const BATCHES: [Batch; 6] = [
     Batch { items: 1, item_bytes: 64 * KIB },
     Batch { items: 8, item_bytes: 64 * KIB },
 ];
-/// The batch that is sent for an hour with `--long`, and of which the backlog is made.
+/// The batch size used for the one-hour run of `--long` and for the backlog workload.
 const TYPICAL: Batch = Batch { items: 64, item_bytes: KIB };
 
-/// One measurement.
+/// A sustained workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
-    /// Consumers receive and acknowledge what is sent.
+    /// Consumers receive and acknowledge the items while they are being sent.
     Consumed(Batch),
-    /// Nothing is received until the backlog has [`BACKLOG_BYTES`].
+    /// Items are sent without consumers until the backlog reaches [`BACKLOG_BYTES`].
     Backlog,
 }
 
-/// Payload that waits on each host at the end of [`Work::Backlog`].
+/// Total payload queued on each host at the end of [`Work::Backlog`].
 pub const BACKLOG_BYTES: u64 = 5 << 30;
 
 const LENGTH: Duration = Duration::from_secs(3 * 60);
 const LONG: Duration = Duration::from_secs(10 * 60);
 const HOUR: Duration = Duration::from_secs(60 * 60);
-/// Longest time that the backlog may take to grow.
+/// Time limit for building up the backlog.
 const BACKLOG_WITHIN: Duration = Duration::from_secs(15 * 60);
 
 /// Arguments of the command line.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The only work to do; all of them without it.
+    /// The single workload to run; `None` runs all.
     pub only: Option<Work>,
     pub is_long: bool,
 }
@@ -82,7 +82,7 @@ impl Work {
         }
     }
 
-    /// Time for the whole work; `set` is the length that the environment asks for.
+    /// Returns the duration of the workload. `set` is an override from the environment.
     pub fn length(self, is_long: bool, set: Option<Duration>) -> Duration {
         let usual = match self {
             Work::Backlog => BACKLOG_WITHIN,

@@ -25,9 +25,9 @@ use crate::cluster::Processes;
 use crate::nats::{ACKS_IN_FLIGHT, CONSUMER, Nats, acknowledge};
 use crate::servers::processes;
 
-/// Longest wait for an acknowledgement. The client's usual 5 s would cut off what is to be measured.
+/// Timeout for a publish acknowledgement. The client's default of 5 s would cut off the latencies being measured.
 const PUBLISH_WITHIN: Duration = Duration::from_secs(30);
-/// Wait before a consumer that failed begins again.
+/// Delay before a failed consumer restarts.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
 
 pub struct Streams {
@@ -115,7 +115,7 @@ fn failure(error: PublishError) -> Failure {
     }
 }
 
-/// Consumes until it is dropped.
+/// Consumes messages until the future is dropped.
 async fn consume(client: Client, consumer: PullConsumer) {
     loop {
         if let Err(error) = pull(&client, &consumer).await {
@@ -125,7 +125,7 @@ async fn consume(client: Client, consumer: PullConsumer) {
     }
 }
 
-/// Pulls ahead and has confirmed acks under way, as in the comparison of receives.
+/// Prefetches messages and keeps several acks in flight, as the receive comparison does.
 async fn pull(client: &Client, consumer: &PullConsumer) -> Result<()> {
     let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
     let mut acks = FuturesUnordered::new();

@@ -1,4 +1,4 @@
-//! Our own cluster: a room for each queue, with unary calls as in `cargo xtask bench sustained`.
+//! Runs the sustained comparison on Conclave: one room per queue, with unary calls as in `cargo xtask bench sustained`.
 
 use anyhow::Result;
 use conclave_bench::bench::Bench;

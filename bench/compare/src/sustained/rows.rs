@@ -1,4 +1,4 @@
-//! Rows: ours against each peer, then what each system reached.
+//! Builds the result rows: Conclave's ratio to each other system, then each system's own results.
 
 use conclave_bench::ratio::Ratios;
 use conclave_bench::report::{Row, Target};
@@ -11,7 +11,7 @@ use crate::work::System;
 
 const WORK: &str = "batches, one at a time by each of eight clients";
 
-/// In each round the sizes in their order.
+/// Results of one system: for each round, one result per batch size.
 type Sizes = Turns<System, Vec<Sent>>;
 
 pub fn rows(ours: &Sizes, peers: &[Sizes]) -> Vec<Row> {
@@ -31,7 +31,7 @@ fn ratio(place: usize, batch: Batch, ours: &Sizes, peer: &Sizes) -> Row {
     let ratios = Ratios::of(rates(ours), rates(peer));
     let row = ratio_row("batches: rate", &batch.to_string(), &ratios, others, peer.system);
     match peer.system {
-        // Where both promise the same.
+        // Only this configuration gives the same durability guarantee as Conclave.
         System::Nats(Fsync::Always) => row.target(Target::AtLeast(1.0)),
         _ => row,
     }
@@ -41,12 +41,12 @@ fn each(turns: &Sizes, place: usize) -> impl Iterator<Item = &Sent> {
     turns.turns.iter().map(move |turn| &turn[place])
 }
 
-/// The largest share of the machine that others took, in percent.
+/// Returns the largest share of the machine's CPU that unrelated processes used in any round, in percent.
 fn disturbance(turns: &Sizes, place: usize) -> f64 {
     each(turns, place).map(|sent| sent.others * 100.0).fold(0.0, f64::max)
 }
 
-/// The round with the middle rate, with all its figures.
+/// Builds a row from the round with the median rate.
 fn figures(place: usize, batch: Batch, turns: &Sizes) -> Row {
     let mut rounds: Vec<_> = each(turns, place).map(|sent| &sent.phase).collect();
     rounds.sort_by(|a, b| a.rate().total_cmp(&b.rate()));
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    /// One round in which every size had as many calls.
+    /// Returns one round with `calls` calls for every batch size.
     fn turns(system: System, calls: u32) -> Sizes {
         let mut counted = Calls::default();
         (0..calls).for_each(|_| counted.acknowledge(Duration::from_millis(1)));

@@ -1,4 +1,4 @@
-//! One types into a document that many have open.
+//! Broadcast workload: one client types into a document that many clients have open.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -21,21 +21,23 @@ use super::sites::Site;
 use super::update::{TYPED, typed};
 
 pub const PER_SECOND: u32 = 20;
-/// Updates under way when nothing but that holds the writer back.
+/// Maximum updates in flight when the writer is not rate-limited.
 pub const WINDOW: usize = 64;
-/// Updates that may be due and not written; a machine that is further behind measures nothing.
+/// Maximum updates that are due but not yet written. A longer backlog makes the measurement invalid.
 const MAX_BEHIND: usize = 256;
 
-/// When updates are written.
+/// The rate at which the writer sends updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// [`PER_SECOND`]; latency from the intended time, at each other peer.
+    /// [`PER_SECOND`] updates per second. Latency runs from the scheduled send time to the arrival at each reader.
     Steady,
-    /// [`WINDOW`] under way until one of the peers has seen them; latency of that.
+    /// [`WINDOW`] updates in flight. An update completes, and its latency is taken, when the first reader has received
+    /// it.
     Saturated,
 }
 
-/// So many peers, one of whom types. An operation is one update at one other peer, however it came there.
+/// Measures one round with one writer and `peers - 1` readers. One operation is one update that reaches one reader,
+/// alone or merged with others.
 pub async fn round(site: &impl Site, document: &str, peers: usize, pace: Pace) -> Result<Round> {
     let address = site.address(document);
     let mut readers = Vec::with_capacity(peers - 1);
@@ -77,11 +79,11 @@ fn due(begun: Instant, update: u64) -> Instant {
     begun + Duration::from_secs(1) * update as u32 / PER_SECOND
 }
 
-/// A peer that reads.
+/// A client that only reads the document.
 struct Reading {
     client: Client,
     tally: Tally,
-    /// When the first of steady updates was due.
+    /// Scheduled time of the first update, if the pace is steady.
     steady: Option<Instant>,
     seen: Option<watch::Sender<u64>>,
     over: CancellationToken,
@@ -109,8 +111,8 @@ impl Reading {
     }
 }
 
-/// A thread keeps the time: the runtime's timer has a resolution of a millisecond, which would be most of what is
-/// measured.
+/// Sends updates at a fixed rate. A separate thread does the timing, because the runtime timer's 1 ms resolution would
+/// dominate the measured latency.
 async fn steadily(mut writer: Writer, begun: Instant, tally: Tally) -> Result<Tally> {
     let until = tally.span.until;
     let (told, mut ticks) = mpsc::channel(MAX_BEHIND);

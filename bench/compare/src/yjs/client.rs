@@ -1,4 +1,4 @@
-//! A client on a WebSocket that speaks y-protocols and keeps no document: the same for every server.
+//! A WebSocket client that speaks y-protocols and keeps no document. It is used for every server.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::update::{Held, Reader, put_bytes, put_number};
 
-/// Held by every client, idle or not; there are a thousand.
+/// Kept small because each of the thousand clients allocates it, even when idle.
 const READ_BUFFER_BYTES: usize = 32 << 10;
-/// A server that says nothing for so long while a client waits for it has stopped.
+/// A server that sends nothing to a waiting client for this long counts as hung.
 pub const STILL_FOR: Duration = Duration::from_secs(30);
 
 const SYNC: u64 = 0;
@@ -32,13 +32,13 @@ const DENIED: u64 = 1;
 const NOTHING_KNOWN: [u8; 1] = [0];
 const EMPTY_UPDATE: [u8; 2] = [0, 0];
 
-/// A document on a server.
+/// Location of a document on a server.
 #[derive(Debug, Clone)]
 pub struct Address {
-    /// `ws://…` up to the document, as providers are told.
+    /// The `ws://…` URL without the document name, as passed to Yjs providers.
     pub base: String,
     pub document: String,
-    /// Empty for servers that want none.
+    /// Empty for servers that need no authentication.
     pub token: String,
     pub dialect: Dialect,
 }
@@ -47,14 +47,14 @@ impl Address {
     fn url(&self) -> String {
         let Address { base, document, token, dialect } = self;
         match dialect {
-            // Name and token come in messages.
+            // Hocuspocus takes the document name and the token in messages, not in the URL.
             Dialect::Hocuspocus { .. } => base.clone(),
             Dialect::YWebsocket if token.is_empty() => format!("{base}/{document}"),
             Dialect::YWebsocket => format!("{base}/{document}?token={token}"),
         }
     }
 
-    /// What Hocuspocus wants first.
+    /// Returns the authentication message that Hocuspocus expects first.
     fn token_message(&self) -> Option<Vec<u8>> {
         let Dialect::Hocuspocus { name } = &self.dialect else { return None };
         let mut message = Vec::new();
@@ -74,7 +74,7 @@ pub struct Client {
     held: Held,
 }
 
-/// What a server said, as far as it matters here.
+/// A message from the server, reduced to what the benchmark needs.
 enum Heard {
     Asked,
     Answer(Held),
@@ -83,7 +83,7 @@ enum Heard {
 }
 
 impl Client {
-    /// Connects, and returns once the server has sent all that it has and knows that the client has nothing for it.
+    /// Connects and completes the initial sync: the server has sent the whole document, and the client an empty update.
     pub async fn open(address: &Address) -> Result<Client> {
         timeout(STILL_FOR, Client::sync(address)).await.context("a client does not get its document")?
     }
@@ -119,12 +119,12 @@ impl Client {
         Ok(client)
     }
 
-    /// How much of the document has come.
+    /// Returns the amount of document content received so far.
     pub fn held(&self) -> Held {
         self.held
     }
 
-    /// Waits for more of the document.
+    /// Waits for the next update from the server.
     pub async fn next(&mut self) -> Result<Held> {
         loop {
             if let Heard::Update(held) | Heard::Answer(held) = self.hear().await? {
@@ -144,14 +144,14 @@ impl Client {
         }
     }
 
-    /// Gives the writing half away; what comes is read by a task and dropped.
+    /// Returns the writing half of the client. A background task reads and discards incoming messages.
     pub fn into_writer(self) -> Writer {
         let (sink, mut stream) = self.socket.split();
         let draining = tokio::spawn(async move { while let Some(Ok(_)) = stream.next().await {} });
         Writer { sink, dialect: self.dialect, draining }
     }
 
-    /// Says that it goes, and does not wait for the answer.
+    /// Sends a WebSocket close frame without waiting for the reply.
     pub async fn leave(mut self) {
         let _ = self.socket.send(Message::Close(None)).await;
     }
@@ -160,7 +160,7 @@ impl Client {
 fn read(dialect: &Dialect, message: &Bytes, mut held: Held) -> Result<Heard> {
     let mut reader = Reader(message);
     if matches!(dialect, Dialect::Hocuspocus { .. }) {
-        // A ping of the connection is one byte, without a name.
+        // A Hocuspocus ping is a single byte, without a document name.
         if message.len() == 1 {
             return Ok(Heard::Other);
         }
@@ -191,7 +191,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Puts an update in line.
+    /// Buffers an update for sending.
     pub async fn feed(&mut self, update: &[u8]) -> Result<()> {
         let message = self.dialect.update(update);
         Ok(self.sink.feed(Message::Binary(message.into())).await?)

@@ -1,4 +1,4 @@
-//! Our own cluster at its WebSocket edge, and what only it is measured in.
+//! Runs the Yjs workloads on Conclave's WebSocket endpoint, plus the workloads measured only for Conclave.
 
 use std::time::Duration;
 
@@ -23,15 +23,15 @@ use super::sites::Site;
 use crate::cluster::Processes;
 
 const ROOM: &str = "compare";
-/// Changes of the leader, each with one opening by the next.
+/// Number of leader changes. After each, the document is opened once on the new leader.
 const COLD: usize = 3;
 const COLD_WITHIN: Duration = Duration::from_secs(120);
 const IDLE_ROOM: &str = "idle";
 pub const IDLE_DOCUMENTS: usize = 1_000;
 pub const IDLE_BYTES: usize = 100 << 10;
-/// Documents that are written at once, and opened at once.
+/// Number of documents that are written or opened concurrently.
 const AT_ONCE: usize = 8;
-/// After the last has been opened.
+/// Wait between opening the last document and measuring memory.
 const SETTLE: Duration = Duration::from_secs(5);
 
 pub struct Ours {
@@ -39,7 +39,7 @@ pub struct Ours {
     token: String,
 }
 
-/// Memory that open idle documents take, in MiB: on the host where it is most, and by process.
+/// Memory used by open idle documents, in MiB: the maximum over the hosts, and per process.
 #[derive(Debug, Clone)]
 pub struct Memory {
     pub host: f64,
@@ -63,13 +63,13 @@ impl Ours {
         }
     }
 
-    /// The paper by gRPC, with one reader.
+    /// Replays the editing trace over gRPC, with one reader.
     pub async fn grpc(&self, paper: &Paper) -> Result<Round> {
         document::paper_round(&self.bench, "grpc", 1, paper.updates.clone()).await
     }
 
-    /// The document is opened where it was never held: the host that leads is stopped, and another opens it. What the
-    /// gateway has to learn for that, it learns before.
+    /// Measures opening a document that is not in memory: the leader is stopped, so another host must load it. The
+    /// gateway finds the new leader before the measurement starts.
     pub async fn cold(&mut self, document: &str, paper: &Paper) -> Result<Round> {
         let begun = Instant::now();
         let mut tally = Tally::new(Span { from: begun, until: begun + COLD_WITHIN }, Progress::default());
@@ -88,8 +88,7 @@ impl Ours {
         Ok(Round { latency_us: tally.latency_us, used: used.context("nothing was opened")? })
     }
 
-    /// Documents that are written, and opened by a client each after all hosts were started anew: what they take then is
-    /// for being open.
+    /// Measures the memory cost of open documents: writes them, restarts all hosts, then opens each with one client.
     pub async fn memory(&mut self) -> Result<Memory> {
         self.write_idle().await?;
         for host in 0..HOSTS {
@@ -161,7 +160,7 @@ impl Site for Ours {
     }
 }
 
-/// Text that hardly compresses.
+/// Returns an update that inserts nearly incompressible text.
 fn idle_document(seed: u64) -> Result<Bytes> {
     let text: String = noise(seed, IDLE_BYTES).iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     Ok(Replica::new(YjsClient(1)).insert("text", 0, &text)?)

@@ -1,4 +1,4 @@
-//! A recorded paper typed edit by edit, and the opening of what comes of it.
+//! Replays the recorded editing trace of a paper edit by edit, and measures opening the resulting document.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +16,19 @@ use super::client::{Address, Client, STILL_FOR, Writer};
 use super::sites::Site;
 use super::update::Held;
 
-/// Updates that may be under way. Without a bound Hocuspocus stands still: it merges what came in one turn of its event
-/// loop in time that grows with the square of it, 8 s for 16,000 updates.
+/// Maximum updates in flight. Without a limit Hocuspocus stalls: it merges the updates of one event loop iteration in
+/// quadratic time, 8 s for 16,000 updates.
 pub const WINDOW: usize = 1_000;
 pub const CLIENTS_AT_ONCE: usize = 50;
 const LONGEST_REPLAY: Duration = Duration::from_secs(180);
-/// Updates that are written before it is looked whether some were seen.
+/// Number of updates written between checks of the reader's progress.
 const BATCH: usize = 128;
 
-/// The paper's updates, made before anything is measured.
+/// The updates of the editing trace, generated before the measurement.
 #[derive(Clone)]
 pub struct Paper {
     pub updates: Arc<Vec<Bytes>>,
-    /// What is held after each of them, in units.
+    /// The value of `Held::units` after each update.
     ends: Arc<Vec<u64>>,
     end: Held,
 }
@@ -44,7 +44,7 @@ impl Paper {
         Ok(Paper { updates, ends: Arc::new(ends), end: held })
     }
 
-    /// What a reader holds who has all of it.
+    /// Returns the content counts of a reader that has received the whole trace.
     pub fn end(&self) -> Held {
         self.end
     }
@@ -54,7 +54,7 @@ impl Paper {
     }
 }
 
-/// Types the paper, with one reader for whose last update the clock waits; the reader stays.
+/// Replays the trace and measures until one reader has received the last update. Returns that reader, still connected.
 pub async fn replay(site: &impl Site, document: &str, paper: &Paper) -> Result<(Round, Client)> {
     let address = site.address(document);
     let reader = Client::open(&address).await?;
@@ -104,13 +104,13 @@ async fn type_in(mut writer: Writer, paper: Paper, mut sight: watch::Receiver<u6
         sent = until;
         writer.flush().await?;
     }
-    // It goes when the reader has all.
+    // Keep the writer connected until the reader has received all updates.
     while paper.seen(*sight.borrow_and_update()) < sent && sight.changed().await.is_ok() {}
     writer.leave().await;
     Ok(())
 }
 
-/// From connecting to having all of the document, by clients who do that again and again.
+/// Measures the time from connecting to having the whole document, with clients that reconnect in a loop.
 pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usize) -> Result<Round> {
     let processes = site.processes().await?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());

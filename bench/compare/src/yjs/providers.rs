@@ -1,4 +1,4 @@
-//! The same as [`broadcast`](super::broadcast) at a steady pace, by stock providers of y-websocket in one process of Node.
+//! Runs the steady [`broadcast`](super::broadcast) workload with unmodified y-websocket providers in one Node process.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     ensure!(ready.as_deref() == Some("ready"), "the providers' process ended");
 
     let mut processes = site.processes().await?;
-    // They do the generator's part.
+    // The providers' process replaces this one as the load generator.
     processes[0].1 = node.id().context("the providers' process ended")?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
     let mut used = Probe::over_round(&[], processes, 0, &tally).await?;

@@ -1,4 +1,4 @@
-//! The rows that are made of the rounds.
+//! Builds the result rows of the Yjs comparison.
 
 use conclave_bench::probe::{Budget, Round};
 use conclave_bench::ratio::{Ratios, median};
@@ -11,7 +11,7 @@ use super::sites::Kit;
 use super::work::{Figure, MEMORY, MEMORY_GOAL, System, Work, memory_config};
 use crate::comparison::Turns;
 
-/// First the ratios and what ours is measured in by itself, then every figure of every system.
+/// Returns the ratios and Conclave's absolute targets first, then all measurements of every system.
 pub fn rows(ours: &Turns<System, Turn>, peers: &[Turns<System, Turn>], kit: &Kit) -> Vec<Row> {
     let works: Vec<Work> = ours.turns[0].rounds.iter().map(|(work, _)| *work).collect();
     let mut rows = Vec::new();
@@ -42,12 +42,12 @@ fn rounds(turns: &Turns<System, Turn>, work: Work) -> impl Iterator<Item = &Roun
     turns.turns.iter().filter_map(move |turn| turn.round(work))
 }
 
-/// The largest share of the machine that others took, in percent.
+/// Returns the largest share of the machine's CPU that unrelated processes used in any round, in percent.
 fn others(turns: &Turns<System, Turn>, work: Work) -> f64 {
     rounds(turns, work).map(|round| round.used.others * 100.0).fold(0.0, f64::max)
 }
 
-/// The gate's row.
+/// Builds the row with the ratio of Conclave to another server, and its target if there is one.
 fn ratio(work: Work, figure: Figure, ours: &Turns<System, Turn>, peer: &Turns<System, Turn>, kit: &Kit) -> Row {
     let values = |turns| rounds(turns, work).map(move |round| figure.of(round)).collect::<Vec<_>>();
     let (our, their) = (values(ours), values(peer));
@@ -84,7 +84,7 @@ fn memory(measured: Vec<&Memory>) -> Option<Row> {
     Some(Row::new(MEMORY, &memory_config(), value, "MiB").detail(each.join(" | ")).target(MEMORY_GOAL))
 }
 
-/// What one system reached in a work, and what an operation cost: the middle round, with all its figures.
+/// Builds the throughput and per-operation cost rows of one system for one workload, from the median round.
 fn figures(work: Work, turns: &Turns<System, Turn>, kit: &Kit) -> Vec<Row> {
     let figure = work.figures()[0];
     let mut all: Vec<&Round> = rounds(turns, work).collect();

@@ -1,15 +1,15 @@
-//! What messages and updates of Yjs hold, as far as a client counts it; and the updates of someone who types.
+//! Parses Yjs updates just enough to count their content, and generates the updates of a typing client.
 //!
-//! Servers merge updates as they like, so progress is counted by what they hold: the clock of the one client that types,
-//! and how many characters are deleted.
+//! Servers may merge updates, so progress is measured by content: the clock of the one typing client, and the number of
+//! deleted characters.
 
 use anyhow::{Context, Result, bail};
 
-/// The client that types; below 128, so that it is one byte.
+/// Yjs client id of the typing client. Below 128, so that it encodes as one byte.
 const TYPIST: u8 = 1;
-/// Characters of one update.
+/// Number of characters that each update inserts.
 pub const TYPED: u64 = 9;
-/// The text that is typed into, as text editors on Yjs name it.
+/// Name of the root text type, as commonly used by Yjs text editors.
 const ROOT: &[u8] = b"text";
 
 const GARBAGE: u64 = 0;
@@ -21,17 +21,17 @@ const HAS_RIGHT: u64 = 0x40;
 const HAS_KEY: u64 = 0x20;
 const KIND: u64 = 0x1f;
 
-/// How much of what one client types is held.
+/// Amount of content received from the one typing client.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
-    /// End of the clocks.
+    /// End of the highest clock range received.
     pub clock: u64,
-    /// Characters deleted.
+    /// Number of deleted characters.
     pub deleted: u64,
 }
 
 impl Held {
-    /// Takes in an update that follows what is held.
+    /// Adds the content of the next update to the counts.
     pub fn add(&mut self, update: &[u8]) -> Result<()> {
         let mut reader = Reader(update);
         for _ in 0..reader.number()? {
@@ -52,13 +52,13 @@ impl Held {
         Ok(())
     }
 
-    /// Grows with every update, whatever that does.
+    /// Returns inserted plus deleted characters, a number that grows with every update.
     pub fn units(self) -> u64 {
         self.clock + self.deleted
     }
 }
 
-/// The `index`th update of someone who types at the end of a text, [`TYPED`] characters at a time.
+/// Returns the `index`th update of a client that appends [`TYPED`] characters at a time to a text.
 pub fn typed(index: u64) -> Vec<u8> {
     let clock = index * TYPED;
     let mut update = vec![1, 1, TYPIST];
@@ -84,7 +84,7 @@ pub fn put_bytes(to: &mut Vec<u8>, bytes: &[u8]) {
     to.extend_from_slice(bytes);
 }
 
-/// Seven bits a byte, the lowest first.
+/// Appends `number` as a varint: seven bits per byte, lowest first.
 pub fn put_number(to: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         to.push(number as u8 | 0x80);
@@ -146,7 +146,7 @@ impl<'a> Reader<'a> {
         }
         match info & KIND {
             DELETED => self.number(),
-            // Counted in UTF-16 units.
+            // Yjs counts string lengths in UTF-16 code units.
             STRING => Ok(std::str::from_utf8(self.bytes()?)?.encode_utf16().count() as u64),
             other => bail!("an update holds content of kind {other}, and nobody made any"),
         }

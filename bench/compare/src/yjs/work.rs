@@ -1,4 +1,4 @@
-//! What is compared, between whom, and what we want of it.
+//! Defines the compared Yjs servers, the workloads, and the targets.
 
 use conclave_bench::probe::Round;
 use conclave_bench::report::{OURS, Target};
@@ -7,17 +7,17 @@ use super::sites::Kit;
 use super::{broadcast, ours, paper, providers};
 use crate::before;
 
-/// Who does the work.
+/// A Yjs server under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
     Ours,
-    /// An earlier build of ours.
+    /// An earlier build of Conclave.
     Before,
     Hocuspocus,
     YWebsocket,
 }
 
-/// Something that a system does in its turn.
+/// A document workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
     Steady {
@@ -31,15 +31,15 @@ pub enum Work {
         clients: usize,
     },
     Providers,
-    /// Only ours.
+    /// This workload and the next run only on Conclave.
     Grpc,
     Cold,
 }
 
-/// Works are chosen by these; each is one or several.
+/// Names that select workloads on the command line; each selects one or more.
 pub const GROUPS: [&str; 6] = ["steady", "saturated", "paper", "open", "providers", "memory"];
 
-/// What all systems do, in the order of a turn.
+/// Workloads that are compared between systems, in the order they run.
 pub const WORKS: [Work; 8] = [
     Work::Steady { peers: 10 },
     Work::Steady { peers: 50 },
@@ -51,7 +51,7 @@ pub const WORKS: [Work; 8] = [
     Work::Open { clients: paper::CLIENTS_AT_ONCE },
 ];
 
-/// A figure of a round that is compared.
+/// A metric that is compared between systems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Figure {
     P50,
@@ -78,7 +78,7 @@ impl System {
         }
     }
 
-    /// What is synced before an update is told to others.
+    /// Describes the fsync that the server performs before it broadcasts an update.
     pub fn fsync(self) -> &'static str {
         match self {
             System::Ours | System::Before => "majority",
@@ -143,7 +143,7 @@ impl Work {
         }
     }
 
-    /// What is held against a peer; the first is by which rounds are ordered.
+    /// Returns the metrics that are compared with other servers. Rounds are sorted by the first.
     pub fn figures(self) -> &'static [Figure] {
         match self {
             Work::Steady { .. } | Work::Providers => &[Figure::P50, Figure::P99],
@@ -161,13 +161,13 @@ impl Work {
         }
     }
 
-    /// Whether a system can do it at all.
+    /// True if `system` can run this workload.
     pub fn suits(self, system: System) -> bool {
-        // Its editors have a provider of their own.
+        // Hocuspocus needs its own provider instead of y-websocket's.
         !(self == Work::Providers && system == System::Hocuspocus)
     }
 
-    /// What is peculiar to how a system does it.
+    /// Returns a note for the results on how this workload is measured.
     pub fn remark(self, system: System) -> String {
         match (self, system) {
             (Work::Steady { .. }, _) => "latency from the intended time".to_owned(),
@@ -179,7 +179,7 @@ impl Work {
         }
     }
 
-    /// What ours should be, as a ratio to the peer's.
+    /// Returns the target for the ratio of Conclave's result to that of `peer`.
     pub fn gate(self, figure: Figure, peer: System) -> Option<Target> {
         match (self, figure, peer) {
             (_, Figure::Rate, System::Before) => Some(before::RATE),
@@ -194,7 +194,7 @@ impl Work {
         }
     }
 
-    /// What ours should be by itself.
+    /// Returns the absolute target for Conclave, if the workload has one.
     pub fn goal(self) -> Option<Target> {
         match self {
             Work::Grpc => Some(Target::AtLeast(60_000.0)),
