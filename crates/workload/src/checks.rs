@@ -1,4 +1,4 @@
-//! Judges a history: pure functions, one invariant a file, each with a history that it refuses and one that it accepts.
+//! Checks a history against the invariants. Each file has one pure check, tested with valid and invalid histories.
 //!
 //! ```text
 //! History ── each invariant ──► violations? ──► Verdict::Violations
@@ -6,8 +6,8 @@
 //!                                  └─ enough happened? ──► Verdict::Ok or Verdict::NotEnoughEvidence
 //! ```
 //!
-//! An operation with an unknown outcome may have happened at any time since it was asked, or never: no check takes it for
-//! either. The names of the invariants are those of `docs/guarantees.md`.
+//! An operation with an unknown outcome may have taken effect at any time after its invocation, or never; every check
+//! allows both. The invariants are named as in `docs/guarantees.md`.
 
 mod acknowledged;
 mod dead_letters;
@@ -39,7 +39,7 @@ use crate::history::{History, Value};
 pub use evidence::{Demand, Tally};
 pub use leases::{check as overlaps, soonest};
 
-/// Violations of one invariant that are told; more of the same do not say more.
+/// Maximum number of violations reported per invariant and room.
 const TOLD: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,14 +53,14 @@ pub struct Violation {
 pub enum Verdict {
     Ok(Tally),
     Violations(Tally, Vec<Violation>),
-    /// Nothing is wrong, and too little happened to say so.
+    /// No violation was found, but too little happened for the run to count as a pass.
     NotEnoughEvidence(Tally, Vec<String>),
 }
 
 /// Checks one invariant in one room, and returns its violations.
 type Check = fn(&History, usize) -> Vec<String>;
 
-/// Every invariant by its name.
+/// All invariants, with their names and check functions.
 pub const INVARIANTS: [(&str, Check); 17] = [
     ("revisions agree with real time", order::real_time),
     ("one revision for each change", order::unique),
@@ -81,7 +81,7 @@ pub const INVARIANTS: [(&str, Check); 17] = [
     ("rooms are linearizable, with conditions", rooms::check),
 ];
 
-/// Judges a run. `demand`: what must have happened for it to count.
+/// Checks a run's history. `demand` is the minimum activity required for the run to pass.
 pub fn judge(history: &History, demand: &Demand) -> Verdict {
     let tally = Tally::of(history);
     let violations = violations(history);
@@ -92,7 +92,7 @@ pub fn judge(history: &History, demand: &Demand) -> Verdict {
     if missing.is_empty() { Verdict::Ok(tally) } else { Verdict::NotEnoughEvidence(tally, missing) }
 }
 
-/// Everything that is wrong in a history, however little happened.
+/// Returns the invariant violations in a history, without checking for minimum activity.
 pub fn violations(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (invariant, check) in INVARIANTS {
@@ -111,8 +111,8 @@ impl Verdict {
         }
     }
 
-    /// The tally of a good run; of any other an error that says what is wrong and where the history lies, which is
-    /// written into `folder`.
+    /// Returns the counts of a passed run. Otherwise saves the history in `folder` and returns an error with the
+    /// findings and the file's path.
     pub fn settle(self, name: &str, history: &History, folder: &Path) -> Result<Tally> {
         let what = match self {
             Verdict::Ok(tally) => return Ok(tally),
@@ -134,7 +134,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// A value in words.
+/// Formats a value for a violation message.
 fn named(value: Option<Value>) -> String {
     value.map_or_else(|| "bytes that nobody wrote".to_owned(), |value| value.to_string())
 }

@@ -1,11 +1,11 @@
-//! Randomness from a seed: the same seed acts the same way.
+//! A seeded random number generator, so that runs are reproducible.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The variable that fixes the seed of a suite, to run again what failed.
+/// Environment variable that fixes a suite's seed, to reproduce a failure.
 const SEED: &str = "CONCLAVE_SEED";
 
-/// A splitmix64 generator: any seed is a good one, and eight lines need no library.
+/// A splitmix64 generator. It works well with any seed and is too short to need a library.
 #[derive(Debug, Clone)]
 pub struct Dice(u64);
 
@@ -14,7 +14,7 @@ impl Dice {
         Dice(seed)
     }
 
-    /// Any of `0..below`; zero when there is none.
+    /// Returns a random number in `0..below`, or zero if that range is empty.
     pub fn roll(&mut self, below: usize) -> usize {
         (self.next() >> 16) as usize % below.max(1)
     }
@@ -23,19 +23,19 @@ impl Dice {
         &of[self.roll(of.len())]
     }
 
-    /// Any time below `longest`.
+    /// Returns a random duration below `longest`.
     pub fn time(&mut self, longest: Duration) -> Duration {
         Duration::from_micros(self.roll(longest.as_micros() as usize) as u64)
     }
 
-    /// The same things in another order.
+    /// Shuffles the slice in place.
     pub fn shuffle<T>(&mut self, things: &mut [T]) {
         for last in (1..things.len()).rev() {
             things.swap(last, self.roll(last + 1));
         }
     }
 
-    /// Another generator, which goes its own way whatever becomes of this one.
+    /// Returns a new generator that is independent of later uses of this one.
     pub fn fork(&mut self) -> Dice {
         Dice(self.next())
     }
@@ -49,8 +49,7 @@ impl Dice {
     }
 }
 
-/// The seed of this run: from `CONCLAVE_SEED`, else from the clock. It is printed, because a failure without it cannot
-/// be tried again.
+/// Returns the seed from `CONCLAVE_SEED`, or else from the clock. Prints it, so that a failure can be reproduced.
 pub fn seed_of_run(suite: &str) -> u64 {
     let given = std::env::var(SEED).ok().and_then(|seed| seed.parse().ok());
     let clock = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;

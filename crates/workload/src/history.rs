@@ -1,8 +1,8 @@
-//! History of a run: operations with their outcomes, transcripts of followers, faults, and the state of each room in the
-//! end.
+//! The history of a run: operations and their outcomes, messages that log subscribers received, faults, and each room's
+//! final state.
 //!
-//! Times are microseconds of one monotonic clock since the run began. A history is JSON as serde writes these types
-//! (`tests/README.md` explains it), so that others can judge it too.
+//! Times are microseconds since the start of the run, on one monotonic clock. A history is saved as the serde JSON of
+//! these types (see `tests/README.md`), so that other tools can check it too.
 
 mod errand;
 mod queue;
@@ -19,40 +19,40 @@ pub use errand::{Errand, ErrandCall, ErrandTold};
 pub use queue::{Consumption, DeadLetter, Death, Failure, Handed, ItemOptions, QueueRules, Received, numbered};
 pub use value::{Value, Values, tokens};
 
-/// Names the format in each file.
+/// Format identifier stored in each history file.
 pub const FORMAT: &str = "conclave-history/1";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     pub format: String,
     pub seed: u64,
-    /// Names; everywhere else a room is its place in this list.
+    /// Room names. Elsewhere a room is identified by its index in this list.
     pub rooms: Vec<String>,
-    /// Queues that each room has; everywhere else a queue is its index in this list.
+    /// The queues that exist in each room. Elsewhere a queue is identified by its index in this list.
     #[serde(default)]
     pub queues: Vec<QueueRules>,
-    /// By invocation.
+    /// Sorted by invocation time.
     pub operations: Vec<Operation>,
-    /// By invocation.
+    /// The less frequent operations, sorted by invocation time.
     #[serde(default)]
     pub errands: Vec<Errand>,
     pub transcripts: Vec<Transcript>,
     #[serde(default)]
     pub consumptions: Vec<Consumption>,
     pub faults: Vec<Fault>,
-    /// One a room.
+    /// The final state of each room.
     pub endings: Vec<Ending>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// Task of the workload that made the call. It makes one call after the other unless it posts in bursts.
+    /// The workload task that made the call. Its calls are sequential, except when it posts in bursts.
     pub actor: u32,
-    /// The session that carried it; none for a unary call.
+    /// The session that carried the operation; `None` for a unary call.
     pub session: Option<u32>,
     pub room: usize,
     pub invoked: u64,
-    /// None as long as nobody answered.
+    /// Time of the reply; `None` if there was none.
     pub answered: Option<u64>,
     pub call: Call,
     pub outcome: Outcome,
@@ -63,13 +63,13 @@ pub struct Operation {
 pub enum Call {
     Post {
         value: Value,
-        /// A repetition, with the same request id, of a call that was acknowledged.
+        /// True for a retry of an acknowledged post, with the same request id.
         again: bool,
     },
     Send {
         queue: u16,
         values: Vec<Value>,
-        /// One for each value; empty where nothing is asked of any.
+        /// Options for each value; empty if all items use the defaults.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         options: Vec<ItemOptions>,
     },
@@ -81,16 +81,16 @@ pub enum Call {
         queue: u16,
         deliveries: Vec<Delivery>,
     },
-    /// Its answer is that of an acknowledgement: what counted was given back.
+    /// Nacks or rejects deliveries. The reply has the same form as for an ack, with `Acked` meaning success.
     Nack {
         queue: u16,
         deliveries: Vec<Delivery>,
-        /// None: as long as the queue makes items wait.
+        /// Redelivery delay; `None` uses the queue's default.
         delay_ms: Option<u64>,
-        /// They are to be dead letters at once.
+        /// True to dead-letter the items immediately.
         reject: bool,
     },
-    /// Its answer is that of an acknowledgement: what counted ends so long from then.
+    /// Extends leases to `lease_ms` from now. The reply has the same form as for an ack.
     Extend {
         queue: u16,
         deliveries: Vec<Delivery>,
@@ -100,7 +100,7 @@ pub enum Call {
         document: u16,
         value: Value,
     },
-    /// Linearizable, as are all reads here.
+    /// Reads the room. All reads in a history are linearizable.
     GetRoom,
     GetQueue {
         queue: u16,
@@ -121,22 +121,23 @@ pub struct Delivery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// Acknowledged, with the room's revision that the answer carried.
+    /// The operation succeeded, and the reply carried this room revision.
     Ok { revision: u64, answer: Answer },
-    /// Certainly not done.
+    /// The operation was rejected and certainly had no effect.
     Refused { reason: String },
-    /// Done or not: no answer in time, a lost stream, or the cluster said that it does not know.
+    /// The operation may have taken effect: it timed out, the stream was lost, or the cluster reported an unknown
+    /// outcome.
     Unknown { why: String },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// The revision says it all.
+    /// The reply contains only the revision.
     Done,
     Sent {
         first_item: u64,
-        /// Places of values that were left out because their message id was known.
+        /// Indexes of the values that were dropped as duplicates by message id.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         duplicates: Vec<u32>,
     },
@@ -165,25 +166,25 @@ pub enum AckResult {
     Unspecified,
 }
 
-/// Messages that one follower of a room's log received, over all its resumptions.
+/// Messages that one client following a room's log received, across all its resumptions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transcript {
     pub follower: u32,
     pub room: usize,
-    /// In the order in which it was told.
+    /// The messages, in the order they were received.
     pub heard: Vec<Heard>,
-    /// Its cursor: everything up to here was told.
+    /// The client's cursor: it should have received every message up to this revision.
     pub complete_to: u64,
-    /// Number of times that the follower resumed after a revision.
+    /// Number of times that the client resumed from its cursor.
     pub resumes: u32,
-    /// Gaps that were announced, and refusals to go on.
+    /// Gaps that the server reported, and rejected attempts to resume.
     pub breaks: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heard {
     pub revision: u64,
-    /// None: the body is not what anybody posted.
+    /// `None` if the body is corrupt or was not posted by the workload.
     pub value: Option<Value>,
 }
 
@@ -193,19 +194,19 @@ pub struct Fault {
     pub kind: String,
     pub detail: String,
     pub began: u64,
-    /// Time at which it was healed; none if it was not.
+    /// Time at which the fault was healed, if it was.
     pub ended: Option<u64>,
-    /// Rooms whose leader it hit.
+    /// Rooms whose leader the fault affected.
     pub rooms: Vec<usize>,
 }
 
-/// A room when all hosts are up and nobody writes.
+/// The final state of a room, read with all hosts up and no writers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ending {
     pub revision: u64,
-    /// The whole log, by revision.
+    /// The room's whole message log, in revision order.
     pub log: Vec<Heard>,
-    /// By queue: what is left after everything was taken out and acknowledged.
+    /// Number of items left in each queue after it was drained.
     pub left_in_queues: Vec<u64>,
     /// Dead letters of all queues.
     #[serde(default)]
@@ -213,13 +214,13 @@ pub struct Ending {
     pub copies: Vec<DocumentCopy>,
 }
 
-/// A document as one reader has it in the end.
+/// One reader's final copy of a document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DocumentCopy {
     pub document: u16,
     pub reader: String,
     pub text: String,
-    /// Clocks by Yjs client; none of a reader who is told the text alone.
+    /// The state vector; `None` for a reader that gets only the text.
     pub clocks: Option<Vec<(u64, u64)>>,
 }
 
@@ -244,14 +245,14 @@ impl History {
         Ok(serde_json::to_writer(BufWriter::new(file), self)?)
     }
 
-    /// Operations of a room, by invocation.
+    /// Returns the operations of a room, in invocation order.
     pub fn of_room(&self, room: usize) -> impl Iterator<Item = &Operation> {
         self.operations.iter().filter(move |operation| operation.room == room)
     }
 }
 
 impl Operation {
-    /// The revision of an acknowledgement.
+    /// Returns the revision in the reply, if the operation succeeded.
     pub fn revision(&self) -> Option<u64> {
         match &self.outcome {
             Outcome::Ok { revision, .. } => Some(*revision),
@@ -270,7 +271,8 @@ impl Operation {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
 
-    /// Returns true if it certainly made a revision of its own. A receive may repeat one whose answer was lost.
+    /// Returns true if the operation certainly created a new revision. False for receives, which may repeat a lost
+    /// reply.
     pub fn made_a_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,
@@ -283,7 +285,7 @@ impl Operation {
         }
     }
 
-    /// Returns the values that it writes into the room's log, a queue or a document.
+    /// Returns the values that the operation writes to the room's log, a queue or a document.
     pub fn values(&self) -> &[Value] {
         match &self.call {
             Call::Post { value, .. } | Call::Push { value, .. } => std::slice::from_ref(value),
@@ -299,7 +301,7 @@ impl Operation {
 }
 
 impl Call {
-    /// The queue that it is about.
+    /// Returns the queue that the call targets, if any.
     pub fn queue(&self) -> Option<u16> {
         match self {
             Call::Send { queue, .. }
@@ -312,7 +314,7 @@ impl Call {
         }
     }
 
-    /// Its kind, in words for reports.
+    /// Returns the name of the call's kind, for reports.
     pub fn kind(&self) -> &'static str {
         match self {
             Call::Post { again: false, .. } => "post",

@@ -1,7 +1,7 @@
-//! A load on a cluster that writes down what it asked and was told, and the judge of what was written down.
+//! A test workload that records every request and reply in a history, and the checker for that history.
 //!
-//! [`load`] runs it through the public client, whatever the cluster is made of: processes under torture, or hosts in one
-//! process under simulated time. [`checks`] are pure. This crate must not know how a fault is made.
+//! [`load`] uses only the public client, so it runs against both real processes under fault injection and simulated
+//! hosts. [`checks`] are pure functions. This crate must not know how faults are injected.
 
 pub mod checks;
 pub mod dice;

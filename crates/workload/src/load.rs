@@ -1,11 +1,11 @@
-//! The load that every fault run is judged by: writers, consumers, editors, readers and followers over several rooms.
+//! The workload of every fault test: writers, consumers, editors, readers and log subscribers in several rooms.
 //!
-//! Each actor asks one thing (or a small burst) a turn and records what became of it; what no answer came to is
-//! *unknown*, never failed. No actor gives up: it opens another session and goes on, so a run ends when it is told to.
-//! [`Workload::finish`] stops them, takes everything out of the cluster again, and returns the history that
-//! [`crate::checks::judge`] judges.
+//! On each turn an actor makes one request or a small burst, and records the outcome. A request without a reply is
+//! recorded as *unknown*, never as failed. After an error the actor opens a new session, so the workload runs until it
+//! is stopped. [`Workload::finish`] stops the actors, reads all data back, and returns the history for
+//! [`crate::checks::judge`].
 //!
-//! Bounded by [`MAX_OPERATIONS`]: a run that reaches it goes on without load.
+//! After [`MAX_OPERATIONS`] operations, the run continues without load.
 
 mod actor;
 mod batch;
@@ -44,34 +44,34 @@ use batch::Sizes;
 use listeners::Copy;
 pub use recorder::{Begun, Faults, Recorder};
 
-/// Operations of one run: what a history of 20 minutes needs several times over, and about 100 MiB.
+/// Maximum operations per run: about 100 MiB of history, and several times what a 20-minute run needs.
 pub const MAX_OPERATIONS: usize = 500_000;
-/// Documents of each room.
+/// Number of documents in each room.
 pub const DOCUMENTS: u16 = 2;
-/// Number of actors that run errands, and the room that these need.
+/// Number of actors that run the less frequent operations, and the room they use.
 const ERRAND_RUNNERS: usize = 2;
 const ERRANDS: &str = "errands";
-/// Sends of a thousand that have large items: they bring several times the bytes of all small items.
+/// Sends per thousand that have large items. They carry several times as many bytes as all small items.
 const LARGE_SENDS: usize = 50;
-/// Longest time until all actors have stopped: one operation may wait for its time limit.
+/// Time limit for all actors to stop. Allows for one operation to time out.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
-/// Settings of a load.
+/// Settings of a workload.
 #[derive(Clone)]
 pub struct Load {
-    /// Names; they are created. Enough that several shards have one.
+    /// Names of the rooms to create. Use enough to cover several shards.
     pub rooms: Vec<String>,
     pub seed: u64,
-    /// Between two turns of one actor.
+    /// Interval between two actions of an actor.
     pub pace: Duration,
-    /// Sends of a thousand that have large items, of 1 to 256 KiB.
+    /// Sends per thousand that have large items, of 1 to 256 KiB.
     pub large_sends: usize,
-    /// By which the history is timed.
+    /// Clock for the timestamps in the history.
     pub clock: Arc<dyn Clock>,
 }
 
 impl Load {
-    /// Returns a load that three hosts on two cores carry easily: some hundred operations a second.
+    /// Returns settings for a few hundred operations per second, which three hosts on two cores handle easily.
     pub fn new(rooms: usize, seed: u64) -> Load {
         let rooms = (0..rooms).map(|index| format!("load-{index}")).collect();
         let clock = Arc::new(RuntimeClock(Instant::now()));
@@ -79,7 +79,7 @@ impl Load {
     }
 }
 
-/// The runtime's monotonic clock. Nothing here asks for the wall clock.
+/// The runtime's monotonic clock. The workload never reads the wall clock.
 struct RuntimeClock(Instant);
 
 impl Clock for RuntimeClock {
@@ -92,7 +92,7 @@ impl Clock for RuntimeClock {
     }
 }
 
-/// A running load.
+/// A running workload.
 pub struct Workload {
     load: Load,
     clients: Vec<Client>,
@@ -104,8 +104,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Creates the rooms and starts the actors. Each client is a connection with a participant's token; actors share
-    /// them in turn.
+    /// Creates the rooms and starts the actors. Each client is one participant's connection; actors are assigned to
+    /// clients round-robin.
     pub async fn start(clients: Vec<Client>, load: Load) -> Result<Workload> {
         let mut workload = Workload::prepare(clients, load, queues::rules()).await?;
         let first = workload.clients.first().context("a load needs a client")?;
@@ -124,7 +124,7 @@ impl Workload {
         Ok(workload)
     }
 
-    /// Creates the rooms; nobody acts yet.
+    /// Creates the rooms without starting any actors.
     async fn prepare(clients: Vec<Client>, load: Load, queues: Vec<QueueRules>) -> Result<Workload> {
         let first = clients.first().context("a load needs a client")?;
         for room in &load.rooms {
@@ -142,7 +142,7 @@ impl Workload {
         })
     }
 
-    /// Returns the recorder of faults, so that the history has their times.
+    /// Returns the handle that records faults and their times in the history.
     pub fn faults(&self) -> Faults {
         Faults::new(self.recorder.clone())
     }
@@ -151,20 +151,20 @@ impl Workload {
         self.recorder.clone()
     }
 
-    /// Asks for many posts at once, more than a shard queues: some are refused, and nobody else may suffer for it.
+    /// Posts more messages at once than a shard can queue. Some are rejected, which must not harm other clients.
     pub fn flood(&mut self, room: usize, posts: u32) {
         let actor = self.actor(room, &self.stop.subscribe());
         self.actors.spawn(poster::flood(actor, posts));
     }
 
-    /// Sends the largest items that there are to a room, three a call, as fast as the calls are answered.
+    /// Sends maximum-size items to a room, three per call, as fast as the calls are answered.
     pub fn send_much(&mut self, room: usize, calls: u32) {
         let actor = self.actor(room, &self.stop.subscribe());
         self.actors.spawn(sender::send_much(actor, calls));
     }
 
-    /// Stops the load and reads everything back. All hosts must be up. An error means that the cluster does not serve
-    /// again in time, or that the harness failed; losses are for the judge.
+    /// Stops the workload and reads all data back. All hosts must be up. An error means that the cluster did not
+    /// recover in time or that the harness failed; data loss is left to the checker.
     pub async fn finish(mut self) -> Result<History> {
         let (transcripts, copies) = self.stop_actors().await?;
         let reader = self.clients.first().context("a load needs a client")?.clone();
@@ -174,7 +174,7 @@ impl Workload {
         Ok(history)
     }
 
-    /// Stops everybody; returns what followers and keepers of documents have.
+    /// Stops all actors. Returns the log subscribers' transcripts and the document copies.
     async fn stop_actors(&mut self) -> Result<(Vec<Transcript>, Vec<Copy>)> {
         self.stop.send_replace(true);
         let stopped = async {
@@ -193,7 +193,7 @@ impl Workload {
         tokio::time::timeout(STOP_WITHIN, stopped).await.context("the load did not end")?
     }
 
-    /// The actors of one room.
+    /// Starts the actors of one room.
     fn people(&mut self, room: usize, stopped: &watch::Receiver<bool>) {
         let actor = |workload: &Workload| workload.actor(room, stopped);
         let people = [actor(self), actor(self), actor(self), actor(self), actor(self), actor(self), actor(self)];

@@ -8,10 +8,10 @@ use conclave_proto::v1::DocumentUpdate;
 use conclave_proto::v1::event::Kind;
 use conclave_types::Clocks;
 
-/// The root type that is typed into, as text editors on Yjs name it.
+/// Name of the root text type, as commonly used by Yjs text editors.
 pub const ROOT: &str = "text";
 
-/// Puts the parts of large updates together.
+/// Reassembles large updates from their parts.
 #[derive(Debug, Default)]
 pub struct Assembly {
     parts: BytesMut,
@@ -19,7 +19,7 @@ pub struct Assembly {
 }
 
 impl Assembly {
-    /// Takes an event's update; the whole one once it is there.
+    /// Adds one part of an update. Returns the whole update once its last part has arrived.
     pub fn take(&mut self, update: DocumentUpdate) -> Result<Option<Bytes>> {
         if update.part == 0 {
             (self.parts, self.next) = (BytesMut::new(), 0);
@@ -37,9 +37,9 @@ impl Assembly {
 /// Content of one element of a document's stream.
 #[derive(Debug)]
 pub enum News {
-    /// Updates to merge.
+    /// Yjs updates to apply.
     Updates(Vec<Bytes>),
-    /// The host holds these clocks.
+    /// The stream has caught up; this is the host's state vector.
     Live(Clocks),
     Nothing,
 }
@@ -63,7 +63,7 @@ pub fn news(update: Update, assembly: &mut Assembly) -> Result<News> {
     }
 }
 
-/// The text of a document's root as its JSON says it. A document that nobody has typed into has no root yet.
+/// Extracts the root text from a document's JSON. Returns an empty string for a document that has no root yet.
 pub fn described_text(json: &str) -> Result<String> {
     let described: serde_json::Value = serde_json::from_str(json)?;
     match described.get(ROOT) {

@@ -1,16 +1,16 @@
-//! Waits for what another process does; there is no other way to tell than to ask.
+//! Polls for a condition that another process brings about.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use tokio::time::{Instant, sleep};
 
-/// Time between two looks at a condition.
+/// Interval between two polls.
 pub const POLL: Duration = Duration::from_millis(50);
-/// Longest time until a cluster must be ready.
+/// Time limit for a cluster to become ready.
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// Tries until it succeeds or the cluster should long be ready.
+/// Retries `attempt` until it succeeds or [`READY_WITHIN`] has passed.
 pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, mut attempt: impl FnMut() -> F) -> Result<T> {
     let until = Instant::now() + READY_WITHIN;
     loop {

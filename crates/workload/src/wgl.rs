@@ -1,28 +1,28 @@
-//! Is there an order of operations that agrees with real time and with what each was told? The search of Wing and Gong,
-//! with Lowe's memory of configurations that were tried, for one object.
+//! A linearizability checker for one object: Wing and Gong's search, with Lowe's memoisation of visited configurations.
 //!
-//! It knows nothing of revisions, so it judges independently of those who go by them. Operations whose outcome nobody
-//! knows may stand anywhere after they were asked, also after everything else. The time it takes may grow exponentially
-//! with operations that overlap: [`MOST_OPERATIONS`] and [`MOST_CONFIGURATIONS`] bound it, and a history that is too hard
-//! is called that, not correct.
+//! It does not use revisions, so it is independent of the checks that do. An operation with an unknown outcome may be
+//! ordered anywhere after its invocation, including last. The search can take time exponential in the number of
+//! concurrent operations, so [`MOST_OPERATIONS`] and [`MOST_CONFIGURATIONS`] bound it. A history that exceeds the
+//! search limit is reported as too hard, not as correct.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// Most operations of one object that are checked: of a longer history the beginning, which must have an order of its own.
+/// Maximum number of operations checked per object. For a longer history only this prefix is checked, and it must be
+/// linearizable by itself.
 pub const MOST_OPERATIONS: usize = 400;
-/// Configurations that are tried before a history is called too hard.
+/// Maximum number of configurations to explore before a history is reported as too hard.
 pub const MOST_CONFIGURATIONS: usize = 400_000;
 
-/// An object in one of its states.
+/// The sequential model of an object; each value is one state.
 pub trait Model: Clone + Eq + Hash {
     type Operation;
 
-    /// The state after an operation, if it can have been told what it was told.
+    /// Returns the state after `operation`, or `None` if its recorded result is impossible in this state.
     fn step(&self, operation: &Self::Operation) -> Option<Self>;
 }
 
-/// An operation and when it was under way; `returned` is none if nobody knows.
+/// An operation with its invocation and return times. `returned` is `None` if the outcome is unknown.
 #[derive(Debug, Clone)]
 pub struct Timed<O> {
     pub invoked: u64,
@@ -33,14 +33,14 @@ pub struct Timed<O> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
     Exists,
-    /// No order does: the most operations that could be put in one.
+    /// No valid order exists. `ordered` is the length of the longest valid partial order found.
     None {
         ordered: usize,
     },
     TooHard,
 }
 
-/// One end of an operation in the list of what is not ordered yet.
+/// The invocation or the return of an operation that has not been ordered yet.
 #[derive(Clone, Copy)]
 struct Event {
     operation: usize,
@@ -49,7 +49,7 @@ struct Event {
     after: usize,
 }
 
-/// A list whose elements can be taken out and put back; index 0 is its head.
+/// A doubly linked list whose elements can be removed and restored. Index 0 is the head.
 struct Events(Vec<Event>);
 
 impl Events {
@@ -59,7 +59,7 @@ impl Events {
             times.push((timed.invoked, false, operation));
             times.push((timed.returned.unwrap_or(u64::MAX), true, operation));
         }
-        // At the same time calls come first: then the two overlapped, for all that one can tell.
+        // At equal times invocations sort before returns, so such operations count as concurrent.
         times.sort_unstable();
         let head = Event { operation: usize::MAX, is_return: false, before: 0, after: 1 };
         let mut events = vec![head];
@@ -98,7 +98,7 @@ impl Events {
     }
 }
 
-/// Searches for an order, from a state on.
+/// Searches for a linearization of `history`, starting from the state `initial`.
 pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
     let history = &history[..history.len().min(MOST_OPERATIONS)];
     let (mut events, returns) = Events::of(history);
@@ -112,7 +112,7 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
     while known_ordered < known {
         let Some(event) = events.get(place) else { return Order::None { ordered: most } };
         if event.is_return {
-            // It must have happened by now and was not put anywhere: something before it stands wrong.
+            // This operation returned before it could be ordered, so an earlier choice was wrong. Backtrack.
             let Some((call, before)) = stack.pop() else { return Order::None { ordered: most } };
             let operation = events.0[call].operation;
             state = before;
@@ -185,7 +185,7 @@ mod tests {
     fn a_history_with_an_order_has_one() {
         assert_eq!(judge(&[]), Order::Exists);
         assert_eq!(judge(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
-        // They overlap, so either may come first.
+        // The operations are concurrent, so either may come first.
         assert_eq!(judge(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]), Order::Exists);
         assert_eq!(judge(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]), Order::Exists);
     }
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_search_without_end_is_given_up() {
-        // Many sets at once and a read that fits none of their orders.
+        // Many concurrent writes, and a read that matches none of their orders.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));
         assert_eq!(judge(&history), Order::TooHard);

@@ -1,4 +1,4 @@
-//! *Acknowledged messages are in the log*: each at the revision of its acknowledgement.
+//! Checks *acknowledged messages are in the log*: each must be at the revision that its acknowledgement returned.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
-//! *Dead letters tell their story*: what is found among a queue's dead letters was sent there, says under which number,
-//! and was rejected or delivered at least `max_attempts` times, and at most `DELIVERIES_PER_ATTEMPT` times as often.
-//! Nobody acknowledged it, it is dead once, and it is not delivered again where it died.
+//! Checks that dead letters have a correct delivery history.
+//!
+//! - Each dead letter was sent to its queue and has the right item number.
+//! - It was rejected, or delivered at least `max_attempts` times and at most `DELIVERIES_PER_ATTEMPT` times as often.
+//! - It was never acknowledged, was dead-lettered only once, and was not delivered from that queue afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +10,8 @@ use super::deliveries::{self, Got, Kind, Settling};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, DeadLetter, Death, Failure, History, Value, numbered};
 
-/// Maximum number of deliveries for each counted attempt. A crash of a consumer that held several items does not count,
-/// except every ninth time.
+/// Maximum deliveries per counted attempt. If a consumer crashes while it holds several items, only every ninth such
+/// delivery counts as an attempt.
 const DELIVERIES_PER_ATTEMPT: u32 = 9;
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
@@ -41,7 +43,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// The number of each value whose place is known.
+/// Returns the item number of each value for which a send or delivery revealed it.
 fn numbers(history: &History, room: usize, all: &[Got<'_>]) -> BTreeMap<Value, u64> {
     let mut numbers = BTreeMap::new();
     for operation in history.of_room(room) {
@@ -118,7 +120,7 @@ fn life(letter: &DeadLetter, got: &[&Got<'_>], said: &[&Settling<'_>]) -> Vec<St
     found
 }
 
-/// The failures that it tells of: what a consumer gave back is one of them.
+/// Checks the dead letter's list of failed deliveries, which must include the consumers' nacks and rejections.
 fn past(letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec<String> {
     let mut found = Vec::new();
     if letter.failures.is_empty() || !letter.failures.is_sorted_by(|(earlier, _), (later, _)| earlier < later) {
@@ -128,7 +130,7 @@ fn past(letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec<String> {
         let kind = if said.kind == Kind::Reject { Failure::Rejected } else { Failure::Nacked };
         let attempt = said.delivery.attempt;
         let told_of = letter.failures.iter().find(|(of, _)| *of == attempt);
-        // Only the newest are kept.
+        // A dead letter keeps only the most recent failures.
         let is_kept = letter.failures.first().is_some_and(|(oldest, _)| *oldest <= attempt);
         if is_kept && told_of != Some(&(attempt, kind)) {
             found.push(format!("it tells of {told_of:?}, and {}", told(said.operation)));
@@ -153,7 +155,7 @@ mod tests {
         check(&story.dead(value(1, 1), delivery(1, attempts), reason, 9).end(), 0)
     }
 
-    /// The letter of an item whose leases ended, with something else in it.
+    /// Applies `change` to a valid dead letter whose leases expired, and returns the number of violations.
     fn otherwise(change: impl FnOnce(&mut DeadLetter)) -> usize {
         let mut history = delivered(2).dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 9).end();
         change(&mut history.endings[0].dead_letters[0]);

@@ -1,6 +1,6 @@
-//! *An item is not delivered before its time*: the delay that it was sent with, and the one that it was given back with.
+//! Checks *an item is not delivered before its time*: the delay of its send, or of a nack, must have passed.
 //!
-//! Off by as much as a lease may be, because it is measured by the same clock.
+//! Delays have the same tolerance as leases, because the same clock measures both.
 
 use std::collections::BTreeMap;
 
@@ -38,21 +38,22 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// An attempt that was given back, and when the next may come.
+/// A nacked delivery attempt, and the earliest time of the next delivery.
 struct Wait<'a> {
     attempt: u32,
     ready: u64,
     nack: &'a Operation,
 }
 
-/// Before this no item of a value can be ready: of several sends of a message id any may be the one that counted.
+/// Returns the earliest time at which each value may be delivered. If a message id was sent several times, any of those
+/// sends may have taken effect.
 fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)> {
     let mut ready: BTreeMap<Value, (u64, &Operation)> = BTreeMap::new();
     for operation in history.of_room(room) {
         let Call::Send { values, options, .. } = &operation.call else { continue };
         for (value, options) in values.iter().zip(options) {
             let at = operation.invoked.saturating_add(options.delay_ms * 1_000);
-            // The first that was asked for ends first, and has the same delay.
+            // All sends of a value have the same delay, so the first one gives the earliest time.
             ready.entry(*value).or_insert((at, operation));
         }
     }
@@ -82,7 +83,7 @@ mod tests {
         assert_eq!(check(&streamed.end(), 0).len(), 1);
         let unheard = || Story::begin().then(send_of(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
-        // It may be the first of the two that counted.
+        // The first of the two sends may be the one that took effect.
         assert!(received(unheard().wait_ms(3_000).send_with(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
     }
 

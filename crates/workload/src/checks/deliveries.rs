@@ -1,24 +1,24 @@
-//! Deliveries and their ends in one view, whether they were answers of a receive or came by a stream. Several invariants
-//! use it.
+//! Extracts a history's deliveries, from both receive calls and streams, and the calls that settle them. Several checks
+//! share this code.
 
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, Delivery, Handed, History, Operation, Received};
 
-/// A delivery as somebody got it.
+/// A delivery as a consumer received it.
 #[derive(Clone, Copy)]
 pub struct Got<'a> {
     pub queue: u16,
     pub received: &'a Received,
     pub lease_us: u64,
-    /// Time at which the receive, or the stream that brought it, was invoked.
+    /// Time at which the receive call or the stream was invoked.
     pub asked: u64,
-    /// The item was leased no earlier; of a stream that is later than when it was asked for.
+    /// Earliest possible start of the lease. For a stream this can be later than `asked`.
     pub since: u64,
-    /// Time at which the consumer had it.
+    /// Time at which the consumer received the delivery.
     pub at: u64,
-    /// Revision of its lease; none if that is unknown.
+    /// Revision that created the lease, if known.
     pub revision: Option<u64>,
-    /// Consumer of the stream, which may bring it the same delivery again; none for a receive.
+    /// The stream's consumer, which may get the same delivery again. `None` for a receive call.
     pub consumer: Option<u32>,
     /// Time at which the consumer opened its next stream. The lease may have ended then.
     pub next_asked: Option<u64>,
@@ -32,7 +32,7 @@ enum Source<'a> {
 }
 
 impl Got<'_> {
-    /// In words.
+    /// Describes the delivery for a violation message.
     pub fn told(&self) -> String {
         match self.source {
             Source::Receive(operation) => told(operation),
@@ -50,7 +50,7 @@ impl Got<'_> {
     }
 }
 
-/// Every delivery of a room.
+/// Returns all deliveries in a room.
 pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
     let mut all = Vec::new();
     for operation in history.of_room(room) {
@@ -81,7 +81,7 @@ pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
             asked: handed.asked,
             since: match handed.revision {
                 Some(revision) => times.since(revision).max(handed.asked),
-                // Leased for an earlier stream: not before it was sent.
+                // The lease is from an earlier stream, so all we know is that it began after the item was sent.
                 None => times.since(handed.received.sent_revision + 1),
             },
             at: handed.at,
@@ -94,7 +94,7 @@ pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
     all
 }
 
-/// Since when each revision can have been made.
+/// Lower bounds for the time at which each revision was created.
 struct Times(Vec<(u64, u64)>);
 
 impl Times {
@@ -111,8 +111,8 @@ impl Times {
         Times(times)
     }
 
-    /// Returns the earliest time at which this revision can have been made: all operations behind lower ones were invoked by
-    /// then.
+    /// Returns the earliest time at which `revision` can have been created: the latest invocation of any operation that
+    /// created a lower revision.
     fn since(&self, revision: u64) -> u64 {
         let lower = self.0.partition_point(|(made, _)| *made < revision);
         lower.checked_sub(1).map_or(0, |index| self.0[index].1)
@@ -124,7 +124,7 @@ impl Times {
 pub struct Settling<'a> {
     pub queue: u16,
     pub delivery: Delivery,
-    /// None: nobody knows whether it was heard.
+    /// `None` if the outcome of the call is unknown.
     pub result: Option<AckResult>,
     pub kind: Kind,
     pub operation: &'a Operation,
@@ -139,12 +139,12 @@ pub enum Kind {
 }
 
 impl Settling<'_> {
-    /// It counted.
+    /// True if the call took effect.
     pub fn counted(&self) -> bool {
         self.result == Some(AckResult::Acked)
     }
 
-    /// It counted, or may have.
+    /// True if the call took effect or its outcome is unknown.
     pub fn may_have_counted(&self) -> bool {
         self.result.is_none() || self.counted()
     }
@@ -154,7 +154,7 @@ impl Settling<'_> {
     }
 }
 
-/// Everything that was said of deliveries in a room and not refused.
+/// Returns all acks, nacks, rejections and extensions in a room, except for calls that were refused.
 pub fn settlings(history: &History, room: usize) -> Vec<Settling<'_>> {
     let mut all = Vec::new();
     for operation in history.of_room(room) {

@@ -1,10 +1,11 @@
-//! *Acknowledged history is not denied*: nobody is told that something is not there which was acknowledged before.
+//! Checks *acknowledged history is not denied*: no client gets a not-found error for data that was acknowledged
+//! earlier.
 
 use super::order::told;
 use crate::history::{Call, History, Operation, Outcome};
 
-/// Refusals that no caller of the load can have deserved: rooms are never deleted, deliveries are those that a receive
-/// returned, updates build on what was committed, and no frame is refused before it reaches the log.
+/// Errors that the workload must never get. It never deletes these rooms, only settles deliveries that it received,
+/// only builds updates on committed ones, and sends no frame that is rejected before it reaches the log.
 const NEVER: [&str; 6] =
     ["ROOM_NOT_FOUND", "DELIVERY_UNKNOWN", "NEED_SYNC", "UPDATE_INVALID", "CURSOR_AHEAD", "NOT_APPLIED"];
 

@@ -1,5 +1,5 @@
-//! *Documents converge*: in the end everybody holds the same text and the same clocks, with every token whose push was
-//! acknowledged.
+//! Checks *documents converge*: at the end, all readers have the same text and clocks, including every token whose push
+//! was acknowledged.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// In what copies differ from the first one.
+/// Describes the differences in text and clocks between copies of a document.
 fn differences(copies: &[&DocumentCopy]) -> Vec<String> {
     let Some((first, others)) = copies.split_first() else { return Vec::new() };
     let mut found = Vec::new();
@@ -44,7 +44,7 @@ fn differences(copies: &[&DocumentCopy]) -> Vec<String> {
     found
 }
 
-/// Tokens that were acknowledged and are not there.
+/// Returns a violation for each acknowledged token that is missing from `copy`.
 fn lacks(history: &History, room: usize, document: u16, copy: &DocumentCopy) -> Vec<String> {
     let values = Values::of_text(&copy.text);
     let pushes = history.of_room(room).filter_map(|operation| match operation.call {

@@ -1,11 +1,11 @@
-//! Checks that enough happened: a run in which a fault or an operation that it is about never happened proves nothing.
+//! Checks that a run had enough activity. A run proves nothing about a fault or operation that never occurred in it.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::history::{Answer, Call, Death, ErrandTold, History, Operation, Outcome};
 
-/// Operations of one kind.
+/// Outcome counts for one kind of operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Outcomes {
     pub ok: u64,
@@ -22,16 +22,16 @@ pub struct Tally {
     pub faults: BTreeMap<String, u64>,
 }
 
-/// Least counts with which a run proves something.
+/// The minimum counts that a run needs in order to pass.
 #[derive(Debug, Clone)]
 pub struct Demand {
-    /// Acknowledged operations of each of the [`Demand::KINDS`], at least.
+    /// Minimum number of acknowledged operations for each of the [`Demand::KINDS`].
     pub operations: u64,
-    /// Acknowledged items of 1 KiB and more, at least.
+    /// Minimum number of acknowledged items of 1 KiB or more.
     pub large_items: u64,
-    /// Faults by kind, at least.
+    /// Minimum number of faults of each kind.
     pub faults: Vec<(String, u64)>,
-    /// Faults of whatever kind, at least.
+    /// Minimum total number of faults.
     pub faults_in_all: u64,
 }
 
@@ -39,13 +39,13 @@ pub struct Demand {
 const LARGE: &str = "large item";
 
 impl Demand {
-    /// Operations that every load makes.
+    /// Operations that every workload performs.
     pub const KINDS: [&str; 7] = ["post", "send", "receive", "ack", "push", "get room", "describe document"];
 
-    /// Operations that only some turns make: a twentieth of the others is wanted of each.
+    /// Less frequent operations. Each requires a twentieth of the usual minimum.
     pub const RARE: [&str; 4] = ["post again", "nack", "reject", "extend"];
 
-    /// Results of operations on queues that are wanted as often as the rare operations.
+    /// Queue events that must be observed as often as the rare operations.
     pub const SIGHTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
     pub fn new(operations: u64) -> Demand {
@@ -67,7 +67,7 @@ impl Demand {
         self
     }
 
-    /// Operations that are lacking, in words: what can be said while a run goes on.
+    /// Describes the operations that are below their minimum. Can be called while the run is in progress.
     pub fn missing_operations(&self, tally: &Tally) -> Vec<String> {
         let usual = Demand::KINDS.map(|kind| (kind, self.operations));
         let rare = Demand::RARE.map(|kind| (kind, self.operations.div_ceil(20)));
@@ -81,7 +81,7 @@ impl Demand {
         missing
     }
 
-    /// Describes what is lacking.
+    /// Describes every requirement that the run has not met.
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.missing_operations(tally);
         let rare = self.operations.div_ceil(20);
@@ -166,7 +166,7 @@ impl Tally {
         self.operations.values().map(|outcomes| outcomes.ok + outcomes.refused + outcomes.unknown).sum()
     }
 
-    /// Acknowledged items of 1 KiB and more.
+    /// Returns the number of acknowledged items of 1 KiB or more.
     pub fn large_items(&self) -> u64 {
         self.sights.get(LARGE).copied().unwrap_or_default()
     }
@@ -183,7 +183,7 @@ fn large_items(operation: &Operation) -> usize {
     }
 }
 
-/// One line a kind, for logs and reports.
+/// Formats the counts as Markdown tables, for logs and reports.
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "| operation | acknowledged | refused | unknown |\n| --- | ---: | ---: | ---: |")?;

@@ -1,5 +1,5 @@
-//! *Followers are told the whole log*: each hears, in order and once, exactly what lies in the log up to its cursor, over
-//! all its resumptions.
+//! Checks that each client following a room's log receives exactly the log's messages up to its cursor, in order and
+//! once, across all its resumptions.
 
 use crate::history::{Heard, History};
 
@@ -20,7 +20,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// The first place in which two logs differ.
+/// Describes the first position at which two logs differ.
 fn difference(heard: &[Heard], log: &[Heard]) -> Option<String> {
     let name = |heard: &Heard| format!("{} at revision {}", super::named(heard.value), heard.revision);
     let place = (0..heard.len().max(log.len())).find(|place| heard.get(*place) != log.get(*place))?;

@@ -1,20 +1,19 @@
-//! *A group's items are delivered one after the other*: in the order of sending, and the next only once the one before was
-//! acknowledged or is a dead letter.
+//! Checks *a group's items are delivered one after the other*: in send order, and each only after the previous one was
+//! acknowledged or dead-lettered.
 //!
-//! Revisions say what came before what. Items that nobody heard of (an unknown send, never delivered) may stand between
-//! two others and are left out.
+//! Revisions determine the order. Items whose send has an unknown outcome and that were never delivered are ignored.
 
 use std::collections::BTreeMap;
 
 use super::deliveries::{self, Got, Kind, Settling};
 use crate::history::{AckResult, Answer, Call, History, Value, numbered};
 
-/// Records of one item of a group.
+/// The recorded deliveries and acks of one item in a group.
 #[derive(Default)]
 struct Item<'a> {
     deliveries: Vec<Got<'a>>,
     acks: Vec<Settling<'a>>,
-    /// The revision that found it dead.
+    /// Revision at which the item was dead-lettered.
     died: Option<u64>,
 }
 
@@ -40,7 +39,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     turns.iter().flat_map(|((_, group), items)| complaints(*group, items)).collect()
 }
 
-/// The group of each item that has one, by queue and number.
+/// Maps each grouped item (queue and item number) to its group.
 struct Groups {
     items: BTreeMap<(u16, u64), u16>,
 }
@@ -68,7 +67,7 @@ impl Groups {
     }
 }
 
-/// `items`: of one group, by number.
+/// Returns the ordering violations among one group's `items`, which are sorted by item number.
 fn complaints(group: u16, items: &[(u64, Item<'_>)]) -> Vec<String> {
     let mut found = Vec::new();
     for neighbours in items.windows(2) {
@@ -89,16 +88,16 @@ fn complaints(group: u16, items: &[(u64, Item<'_>)]) -> Vec<String> {
 }
 
 impl Item<'_> {
-    /// The first delivery of those whose revision is known.
+    /// Returns the delivery with the lowest known revision.
     fn first(&self) -> Option<&Got<'_>> {
         self.deliveries.iter().filter(|got| got.revision.is_some()).min_by_key(|got| got.revision)
     }
 
-    /// Returns true if the item was settled below this revision, or may have been.
+    /// Returns true if the item was, or may have been, acknowledged or dead-lettered before this revision.
     fn is_settled_before(&self, revision: u64, at: u64) -> bool {
         let died = self.died.is_some_and(|died| died < revision);
         died || self.acks.iter().any(|ack| match ack.operation.revision() {
-            // A repetition carries a later revision than that which counted.
+            // A repeated ack returns a later revision than the ack that took effect.
             Some(acked) => acked < revision || !ack.counted() && ack.operation.invoked < at,
             None => ack.operation.invoked < at,
         })
@@ -114,7 +113,7 @@ mod tests {
     const GROUPED: ItemOptions =
         ItemOptions { priority: 0, delay_ms: 0, group: Some(4), named: false, again: false, large_bytes: None };
 
-    /// Two items of a group, of which the first was delivered.
+    /// Returns a history with two items in one group, of which the first has been delivered.
     fn begun() -> Story {
         let sent = Story::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
         sent.receive(value(1, 1), delivery(1, 1), 1, 3)

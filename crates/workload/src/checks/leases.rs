@@ -1,9 +1,12 @@
-//! *Leases of an item do not overlap*: each further delivery of an item has a higher attempt and a higher revision,
-//! nobody else holds the same attempt, an acknowledgement counts only for the newest one, and a lease does not end before
-//! its time, whatever clocks and leaders do.
+//! Checks *leases of an item do not overlap*, despite clock faults and leader changes.
 //!
-//! A nack ends a lease, and an extension moves its end. Where the outcome of the call is unknown, the lease may have ended
-//! at either time. It may also end when the consumer closes its stream and opens another.
+//! - Each redelivery has a higher attempt number and a higher revision.
+//! - No two consumers hold the same attempt.
+//! - An ack takes effect only for the newest attempt.
+//! - A lease does not expire early.
+//!
+//! A nack ends a lease, and an extension moves its expiry. If the outcome of such a call is unknown, the lease may have
+//! ended at either time. A lease may also end when the consumer closes its stream and opens another.
 
 use std::collections::BTreeMap;
 
@@ -11,22 +14,22 @@ use super::deliveries::{self, Got, Kind, Settling};
 use super::order::told;
 use crate::history::{AckResult, History};
 
-/// Largest error of a lease when leaders and clocks change (`docs/adr/0004-time.md`).
+/// Tolerated error of a lease's expiry under leader changes and clock faults (`docs/design/replication.md`).
 pub const ALLOWANCE_US: u64 = 2_000_000;
 
-/// Deliveries of one item and what was said of them.
+/// The leases of one item, and the calls that settled or extended them.
 #[derive(Default)]
 struct Item<'a> {
-    /// By attempt.
+    /// Sorted by attempt number.
     leases: Vec<Lease<'a>>,
     settlings: Vec<Settling<'a>>,
 }
 
-/// One attempt in one hand.
+/// One delivery attempt, held by one consumer.
 #[derive(Clone, Copy)]
 struct Lease<'a> {
     attempt: u32,
-    /// The delivery that is told of it, the first that came.
+    /// The first delivery of this attempt, used in violation messages.
     got: Got<'a>,
     since: u64,
     until: u64,
@@ -41,7 +44,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     complaints.collect()
 }
 
-/// By queue and number.
+/// Groups a room's deliveries, acks, nacks and extensions by queue and item number.
 fn items(history: &History, room: usize) -> BTreeMap<(u16, u64), Item<'_>> {
     let mut items: BTreeMap<(u16, u64), Item<'_>> = BTreeMap::new();
     for got in deliveries::all(history, room) {
@@ -54,9 +57,8 @@ fn items(history: &History, room: usize) -> BTreeMap<(u16, u64), Item<'_>> {
     items
 }
 
-/// By how much, in microseconds, the delivery that came soonest after another of its item came behind the end of that
-/// one's lease; below zero a lease certainly ended early, and within the allowance it may. None if no lease was followed
-/// by another.
+/// Returns the shortest time from a lease's expiry to the next delivery of its item, in microseconds. A negative value
+/// means that a lease expired early, which is allowed within the tolerance. Returns `None` if no item was redelivered.
 pub fn soonest(history: &History, room: usize) -> Option<i64> {
     let items = items(history, room);
     let pairs = items.values().flat_map(|item| item.leases.windows(2).map(move |pair| (item, &pair[0], &pair[1])));
@@ -64,7 +66,7 @@ pub fn soonest(history: &History, room: usize) -> Option<i64> {
 }
 
 impl<'a> Item<'a> {
-    /// A consumer that is handed what it holds has no other lease of it.
+    /// Adds a delivery. If a stream repeats an attempt that its consumer already holds, both count as one lease.
     fn take(&mut self, got: Got<'a>) {
         let attempt = got.attempt();
         let same = self
@@ -84,14 +86,14 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// Before this a lease has not ended, but for what its allowance is.
+    /// Returns the earliest time at which the lease may have ended, not counting the tolerance.
     fn earliest_end(&self, lease: &Lease<'_>) -> u64 {
         let mine = || self.settlings.iter().filter(|settling| settling.delivery.attempt == lease.attempt);
         let extended = |settling: &Settling<'_>| match settling.kind {
             Kind::Extend { lease_us } => Some(settling.operation.invoked.saturating_add(lease_us)),
             _ => None,
         };
-        // Whoever holds it asks one thing after the other, so the last extension counts.
+        // A consumer makes its calls sequentially, so the last extension applies.
         let counted = mine().filter(|settling| settling.counted()).filter_map(extended).next_back();
         let mut end = counted.unwrap_or(lease.since.saturating_add(lease.got.lease_us));
         end = end.min(lease.got.next_asked.unwrap_or(u64::MAX));
@@ -129,13 +131,13 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Finds calls that counted although a newer delivery had been made.
+    /// Finds calls that took effect although the item had already been redelivered.
     fn stale_settlings(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settling in self.settlings.iter().filter(|settling| settling.counted()) {
             let Some(revision) = settling.operation.revision() else { continue };
             let attempt = settling.delivery.attempt;
-            // An extension makes no revision: it carries the one that it found.
+            // An extension creates no revision; it returns the current one.
             let is_extension = matches!(settling.kind, Kind::Extend { .. });
             let newer = self.leases.iter().find(|newer| {
                 let is_before = |made: u64| made < revision || is_extension && made == revision;
@@ -153,7 +155,7 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Finds calls that did not count although their lease had not ended.
+    /// Finds calls that were answered as stale although their lease had not expired.
     fn early_ends(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settling in self.settlings.iter().filter(|settling| settling.result == Some(AckResult::Stale)) {
@@ -175,7 +177,7 @@ mod tests {
     use super::super::story::{Story, delivery, extend, nack, refused, unknown, value};
     use super::*;
 
-    /// Leases of a story last 5 s.
+    /// Returns a history with one item under a 5 s lease.
     fn held() -> Story {
         Story::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2)
     }
@@ -211,7 +213,7 @@ mod tests {
         assert!(check(&held().wait_ms(4_000).ack(delivery(1, 1), AckResult::Stale, 3).end(), 0).is_empty());
     }
 
-    /// By a stream of consumer 7 that was asked for just now.
+    /// Adds a delivery through a newly opened stream of consumer 7.
     fn by_stream(story: Story, attempt: u32, revision: Option<u64>) -> Story {
         story.handed(7, value(1, 1), delivery(1, attempt), 1, revision)
     }
@@ -219,7 +221,7 @@ mod tests {
     #[test]
     fn how_soon_a_lease_was_followed_by_another_is_told() {
         assert_eq!(soonest(&held().end(), 0), None);
-        // Asked for, delivered 1 ms later; asked for again 6 s later, delivered another millisecond later.
+        // Each receive is answered 1 ms after its invocation, and the second starts 6 s after the first.
         assert_eq!(soonest(&again(held().wait_ms(6_000), 2, 4).end(), 0), Some(1_003_000));
         assert_eq!(soonest(&again(held().wait_ms(4_000), 2, 4).end(), 0), Some(-997_000));
     }
@@ -230,7 +232,7 @@ mod tests {
         assert_eq!(check(&again(given_back(), 2, 4).end(), 0), Vec::<String>::new());
         let unheard = held().then(nack(delivery(1, 1), None), unknown());
         assert_eq!(check(&again(unheard, 2, 4).end(), 0), Vec::<String>::new());
-        // What was not heard for certain ended nothing.
+        // A nack that certainly had no effect does not end the lease.
         let stale = held().wait_ms(100).nack(delivery(1, 1), None, AckResult::Stale, 3);
         assert_eq!(check(&again(stale, 2, 4).end(), 0).len(), 2);
         let refused = held().then(nack(delivery(1, 1), None), refused("OVERLOADED"));
@@ -265,7 +267,7 @@ mod tests {
         let other = by_stream(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
         assert_eq!(check(&again(by_stream(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
-        // The stream is old, the lease is not: a send was asked for after it, and had its revision before the lease.
+        // The stream is old but the lease is recent: its revision is higher than that of a send invoked much later.
         let late = Story::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
         let soon = again(late.handed_since(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);

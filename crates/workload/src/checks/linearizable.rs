@@ -1,6 +1,7 @@
-//! Documents as sets of tokens: there is an order of all pushes and strong reads that explains every read.
+//! Checks that documents, modelled as sets of tokens, are linearizable: some order of all pushes and strong reads must
+//! explain every read.
 //!
-//! Apart from all other checks this one does not go by revisions.
+//! Unlike most checks, this one does not rely on revisions.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::history::{Answer, Call, History, Outcome, Value};
 use crate::wgl::{self, Model, Order, Timed};
 
-/// Tokens of a document, of which a sum of digests knows enough.
+/// The set of tokens in a document, represented by their count and the sum of their hashes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Tokens {
     count: u64,

@@ -1,6 +1,8 @@
-//! *One effect for each write*: whatever is sent again, by a session that was taken up or with a request id, has its
-//! effect once, and its repetition gets the first answer. Of two sends with one message id at most one makes an item,
-//! and one that was asked for after the other was acknowledged is left out.
+//! Checks *one effect for each write*. A write that is resent, by a resumed session or with a request id, takes effect
+//! once, and the retry gets the original reply.
+//!
+//! Two sends with the same message id create at most one item. A send invoked after the other was acknowledged must be
+//! reported as a duplicate.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +61,8 @@ fn items(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Sends of a message id that was certainly known. Repetitions come soon, so no queue has forgotten it by then.
+/// Finds sends that were not deduplicated although their message id was already acknowledged. Retries follow quickly,
+/// so the id cannot have expired.
 fn named_items(history: &History, room: usize) -> Vec<String> {
     let mut first: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut found = Vec::new();
@@ -133,7 +136,7 @@ mod tests {
         let once = || Story::begin().send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
         assert_eq!(check(&once().send_with(named, 2, 1, 2, 2).end(), 0).len(), 1);
-        // Which of the two was taken is open when the first may have come late, and when they overlap.
+        // Either send may create the item if they overlap, or if the first has an unknown outcome.
         let doubtful = || Story::begin().then(send_of(named, value(2, 1)), unknown()).send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&doubtful().end(), 0), Vec::<String>::new());
         let both = doubtful().receive(value(2, 1), delivery(1, 1), 1, 2);

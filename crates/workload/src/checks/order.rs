@@ -1,9 +1,10 @@
-//! Each acknowledgement carries the room's revision, so order shows in a linear scan.
+//! Checks the order of operations in a linear scan, using the room revision that each reply carries.
 //!
-//! *Revisions agree with real time*: what was asked after an answer has a higher revision than that answer, or the same
-//! if it changed nothing. A write that was acknowledged and then lost, a write applied twice in different histories, and
-//! a read answered by a leader that was deposed all break this.
-//! *One revision for each change*: no two changes share one.
+//! *Revisions agree with real time*: an operation invoked after a reply has a higher revision than that reply, or at
+//! least the same one if it changed nothing. This catches lost acknowledged writes, writes applied twice in diverging
+//! histories, and reads served by a deposed leader.
+//!
+//! *One revision for each change*: no two changes share a revision.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub fn real_time(history: &History, room: usize) -> Vec<String> {
             }
         }
         let (Some(revision), Some((floor, answer))) = (operation.revision(), newest) else { continue };
-        // A repetition brings the revision of the first time.
+        // A retried post returns the revision of the original post.
         let is_repetition = matches!(operation.call, Call::Post { again: true, .. });
         let agrees = if operation.made_a_revision() { revision > floor } else { revision >= floor };
         if !agrees && !is_repetition {
@@ -52,7 +53,7 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
         note(operation.revision().unwrap_or_default(), told(operation));
     }
     posted.sort_unstable();
-    // Messages whose answer was lost: they have their revision from the log.
+    // For messages whose reply was lost, take the revision from the log.
     for heard in &history.endings[room].log {
         if heard.value.is_none_or(|value| posted.binary_search(&value).is_err()) {
             note(heard.revision, format!("the message {}", super::named(heard.value)));
@@ -61,7 +62,7 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// An operation in words.
+/// Describes an operation for a violation message.
 pub fn told(operation: &Operation) -> String {
     let values: Vec<String> = operation.values().iter().map(|value| format!(" {value}")).collect();
     let outcome = match &operation.outcome {
@@ -91,7 +92,7 @@ mod tests {
     fn a_read_of_a_deposed_leader_shows() {
         let stale = Story::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(4));
         assert_eq!(real_time(&stale.end(), 0).len(), 1);
-        // One that was asked before the answer came may miss it.
+        // A read that is concurrent with the write may miss it.
         let beside =
             Story::begin().during(10, 20, None, post(1, 1), done(5)).during(15, 30, None, Call::GetRoom, done(4));
         assert!(real_time(&beside.end(), 0).is_empty());

@@ -1,12 +1,12 @@
-//! *Nothing that nobody wrote*: whatever a log, a delivery or a document shows was asked for, in that room and as that
-//! kind, and was not refused. Bodies are checked to the last byte.
+//! Checks for phantom data. Everything in a log, delivery or document must come from a write of that kind to that room,
+//! and the write must not have been rejected. Bodies are compared byte for byte.
 
 use std::collections::BTreeMap;
 
 use super::deliveries;
 use crate::history::{Answer, Call, History, Outcome, Value, Values, tokens};
 
-/// Values that clients wrote, by kind; true for those whose write was refused.
+/// Values that clients wrote, by kind. The flag is true if the write was rejected.
 struct Asked {
     messages: BTreeMap<Value, bool>,
     items: BTreeMap<Value, bool>,
@@ -76,7 +76,7 @@ impl Asked {
             };
             let was_refused = matches!(operation.outcome, Outcome::Refused { .. });
             for value in operation.values() {
-                // One that was refused may have been sent again.
+                // A rejected value may have been resent successfully.
                 kind.entry(*value).and_modify(|refused| *refused &= was_refused).or_insert(was_refused);
             }
         }
@@ -108,7 +108,7 @@ mod tests {
         let refused_message = Story::begin().then(post(1, 1), refused("TOO_LARGE")).log(&[(1, value(1, 1))]);
         assert_eq!(check(&refused_message.end(), 0).len(), 1);
         assert_eq!(check(&Story::begin().log(&[(1, value(9, 9))]).end(), 0).len(), 1);
-        // A message is no item.
+        // A value posted as a message must not appear as a queue item.
         let swapped = Story::begin().then(post(1, 1), done(1)).receive(value(1, 1), delivery(1, 1), 1, 2);
         assert_eq!(check(&swapped.end(), 0).len(), 1);
         assert_eq!(check(&Story::begin().follower(&[(1, value(9, 9))], 1).end(), 0).len(), 1);

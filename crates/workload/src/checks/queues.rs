@@ -1,9 +1,9 @@
-//! *Acknowledged items are delivered, and never after their acknowledgement*: an item whose send was acknowledged is
-//! handed out with its body and its revision until a delivery of it is acknowledged, or it is a dead letter; it does not
-//! come back after that.
+//! Checks *acknowledged items are delivered, and never after their acknowledgement*. An item whose send was
+//! acknowledged is delivered with its original body and revision until a consumer acks it or it is dead-lettered, and
+//! never afterwards.
 //!
-//! In the end every queue is empty, so an item that nobody acknowledged and that did not die has been lost. A send that was
-//! left out because its message id was known is acknowledged as well: what it repeats must be there.
+//! Every queue is drained at the end, so an item that was neither acked nor dead-lettered has been lost. A send that
+//! was deduplicated by message id also counts as acknowledged, so the original item must exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +11,16 @@ use super::deliveries::{self, Got, Kind, Settling};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, History, Operation, Value, numbered};
 
-/// Records of one item.
+/// The recorded send, deliveries and acks of one item.
 #[derive(Default)]
 struct Item<'a> {
-    /// Acknowledged by the send: value and revision.
+    /// Value and revision, if the send was acknowledged.
     sent: Option<(Value, u64)>,
     deliveries: Vec<Got<'a>>,
-    /// Calls about its deliveries that counted.
+    /// Successful acks of the item's deliveries.
     acked: Vec<Settling<'a>>,
     given_back: Vec<Settling<'a>>,
-    /// An acknowledgement of it got no answer.
+    /// True if an ack of the item has an unknown outcome.
     maybe_acked: bool,
     is_dead: bool,
 }
@@ -60,7 +60,8 @@ fn emptied(history: &History, room: usize) -> BTreeSet<u16> {
     left.filter(|(left, _)| **left == 0).map(|(_, queue)| queue).collect()
 }
 
-/// Takes a send down, what it left out apart; complains about a number that was given twice.
+/// Records a send's new items in `items` and its duplicates in `repeated`. Reports item numbers that were assigned
+/// twice.
 fn note_send<'a>(
     operation: &'a Operation,
     items: &mut BTreeMap<(u16, u64), Item<'a>>,
@@ -83,7 +84,7 @@ fn note_send<'a>(
     found
 }
 
-/// Finds values that a send left out as known duplicates although no queue has had them.
+/// Finds values that a send reported as duplicates although the queue never contained them.
 fn lost_repetitions(
     history: &History,
     room: usize,
@@ -136,7 +137,7 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Deliveries with another value or revision than the send's.
+    /// Finds deliveries whose value or send revision differs from that of the send.
     fn wrong_deliveries(&self) -> Vec<String> {
         let Some((sent, revision)) = self.sent else { return Vec::new() };
         let mut found = Vec::new();
@@ -216,7 +217,7 @@ mod tests {
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
-        // The old one may have had it on its way.
+        // The old stream may already have had the delivery in flight.
         let on_its_way = acked(handed(Some(2))).handed_since(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());
     }

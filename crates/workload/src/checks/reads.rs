@@ -1,8 +1,8 @@
-//! *Strong reads are complete*: a document is read with everything that was acknowledged up to the revision of the
-//! answer and nothing acknowledged after it, and a queue is as long as it can be.
+//! Checks *strong reads are complete*. A document read must contain every push acknowledged up to the read's revision
+//! and none after it. A queue's reported size must be within the possible range.
 //!
-//! A queue's size is bounded from both sides, because unknown sends and acknowledgements may count or not, and what is a
-//! dead letter in the end may have died at any time.
+//! The size is only known as a range, because sends and acks with unknown outcomes may have taken effect, and items may
+//! have been dead-lettered at any time.
 
 use std::collections::BTreeSet;
 
@@ -61,8 +61,8 @@ fn document_read<'a>(read: &Operation, values: &Values, pushes: impl Iterator<It
     wrong.map(told_wrong).collect()
 }
 
-/// The least and the most items that a queue can have had between the question and its answer. `dead`: those that died
-/// some time.
+/// Returns the minimum and maximum size that the queue can have had during `read`. `dead` holds the items that were
+/// dead-lettered at some time.
 fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: BTreeSet<u64>) -> (i64, i64) {
     let (asked, answered) = (read.invoked, read.answered.unwrap_or(u64::MAX));
     let before = |operation: &Operation| operation.answered.is_some_and(|at| at < asked);
@@ -81,7 +81,7 @@ fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: 
                 sent_most += if may_have_happened && until(operation) { count } else { 0 };
                 sent_least += if answer.is_some() && before(operation) { count } else { 0 };
             }
-            // What was rejected is gone as well.
+            // Rejected items leave the queue too.
             (
                 Call::Ack { queue: of, deliveries } | Call::Nack { queue: of, deliveries, .. },
                 Some(Answer::Acked { results }),

@@ -1,12 +1,12 @@
-//! Rooms that come and go, as registers with conditions: there is an order of all creations, updates, deletions and
-//! reads of a room that explains what each was told. Like the other search for an order it does not go by revisions.
+//! Checks that rooms, modelled as compare-and-set registers, are linearizable: some order of a room's creates, updates,
+//! deletes and reads must explain every reply. Like the document linearizability check, it does not rely on revisions.
 
 use std::collections::BTreeMap;
 
 use crate::history::{Errand, ErrandCall, ErrandTold, History};
 use crate::wgl::{self, Model, Order, Timed};
 
-/// A room: its label, if it exists.
+/// Model of a room: its label, or `None` if the room does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Room(Option<u32>);
 
@@ -15,7 +15,7 @@ impl Model for Room {
 
     fn step(&self, (call, told): &Self::Operation) -> Option<Room> {
         let Room(label) = *self;
-        // What it becomes, and what is then told.
+        // The next state and the expected reply.
         let (after, truth) = match (*call, label) {
             (ErrandCall::CreateRoom { label, .. }, None) => (Some(label), ErrandTold::Done),
             (ErrandCall::CreateRoom { .. }, Some(_)) => (label, ErrandTold::Present),
@@ -32,7 +32,8 @@ impl Model for Room {
     }
 }
 
-/// Errands belong to no room of the load: they are judged once, with the first.
+/// Checks all rooms that were created and deleted. They are separate from the workload's rooms, so this runs only for
+/// room 0.
 pub fn check(history: &History, room: usize) -> Vec<String> {
     if room != 0 {
         return Vec::new();
@@ -58,7 +59,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     rooms.into_iter().filter_map(complaint).collect()
 }
 
-/// The room whose state it is about; none for what was refused before it came to that.
+/// Returns the room that the operation reads or changes. `None` if it was rejected regardless of the room's state.
 fn room_of(errand: &Errand) -> Option<u16> {
     if matches!(errand.told, ErrandTold::Refused(_)) {
         return None;

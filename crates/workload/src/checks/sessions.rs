@@ -1,8 +1,7 @@
-//! *A session's writes keep their order*: its durable frames are applied in the order in which it sent them, also when
-//! several are in flight and a failover comes in between.
+//! Checks *a session's writes keep their order*: its durable frames are applied in the order they were sent, even with
+//! several in flight during a failover.
 //!
-//! That a session reads its own writes, and reads nothing older than before, is a part of what
-//! [`order`](super::order) checks for everybody.
+//! Read-your-writes and monotonic reads follow from what [`order`](super::order) checks for all clients.
 
 use std::collections::BTreeMap;
 

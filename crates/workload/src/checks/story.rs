@@ -1,5 +1,5 @@
-//! Histories in a few lines, for the tests of the invariants. One room; operations follow each other unless a test says
-//! when they were asked and answered.
+//! Builds small single-room histories for testing the checks. Operations are sequential unless a test gives their
+//! times.
 
 use crate::history::{
     AckResult, Answer, Call, Consumption, DeadLetter, Death, Delivery, DocumentCopy, Ending, Failure, Handed, Heard,
@@ -39,12 +39,12 @@ pub fn delivery(item: u64, attempt: u32) -> Delivery {
     Delivery { item, attempt }
 }
 
-/// Sends one item.
+/// Returns a call that sends one item.
 pub fn send_of(options: ItemOptions, value: Value) -> Call {
     Call::Send { queue: 0, values: vec![value], options: vec![options] }
 }
 
-/// Gives one delivery back.
+/// Returns a call that nacks one delivery.
 pub fn nack(delivery: Delivery, delay_ms: Option<u64>) -> Call {
     Call::Nack { queue: 0, deliveries: vec![delivery], delay_ms, reject: false }
 }
@@ -53,7 +53,7 @@ pub fn extend(delivery: Delivery, lease_ms: u64) -> Call {
     Call::Extend { queue: 0, deliveries: vec![delivery], lease_ms }
 }
 
-/// Items of a story die after two deliveries.
+/// In test histories, items are dead-lettered after two deliveries.
 pub const MAX_ATTEMPTS: u32 = 2;
 
 impl Story {
@@ -64,13 +64,13 @@ impl Story {
         Story { history, clock: 0 }
     }
 
-    /// Something is asked and answered after all that was told before.
+    /// Appends an operation that starts after all earlier ones have ended.
     pub fn then(self, call: Call, outcome: Outcome) -> Story {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, None, call, outcome)
     }
 
-    /// The same in a session.
+    /// Like `then`, but within a session.
     pub fn then_in(self, session: u32, call: Call, outcome: Outcome) -> Story {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, Some(session), call, outcome)
@@ -85,7 +85,7 @@ impl Story {
         self
     }
 
-    /// A send of one item.
+    /// Appends an acknowledged send of one item.
     pub fn send(self, writer: u32, serial: u32, item: u64, revision: u64) -> Story {
         self.send_with(ItemOptions::default(), writer, serial, item, revision)
     }
@@ -99,7 +99,7 @@ impl Story {
         )
     }
 
-    /// A send of one item that is left out, because it is an item already.
+    /// Appends a send of one item that is reported as a duplicate.
     pub fn duplicate(self, options: ItemOptions, value: Value, item: u64, revision: u64) -> Story {
         self.send_answered(options, value, Answer::Sent { first_item: item, duplicates: vec![0] }, revision)
     }
@@ -108,7 +108,7 @@ impl Story {
         self.then(send_of(options, value), Outcome::Ok { revision, answer })
     }
 
-    /// A receive of one item whose send made `sent`.
+    /// Appends a receive of one item that was sent at revision `sent`.
     pub fn receive(self, of: Value, delivery: Delivery, sent: u64, revision: u64) -> Story {
         let deliveries = vec![Received { delivery, value: Some(of), sent_revision: sent }];
         let outcome = Outcome::Ok { revision, answer: Answer::Received { deliveries } };
@@ -133,13 +133,13 @@ impl Story {
         self.then(extend(delivery, lease_ms), Outcome::Ok { revision, answer: Answer::Acked { results: vec![result] } })
     }
 
-    /// A stream that a consumer asks for hands it one delivery.
+    /// Appends one delivery through a newly opened stream of `consumer`.
     pub fn handed(self, consumer: u32, of: Value, delivery: Delivery, sent: u64, revision: Option<u64>) -> Story {
         let asked = self.clock + 1_000;
         self.handed_since(asked, consumer, of, delivery, sent, revision)
     }
 
-    /// The same by a stream that was asked for earlier.
+    /// Like `handed`, but for a stream that was opened at time `asked`.
     pub fn handed_since(
         mut self,
         asked: u64,
@@ -157,7 +157,7 @@ impl Story {
         self
     }
 
-    /// In the end an item is found dead.
+    /// Adds a dead letter to the room's final state.
     pub fn dead(self, of: Value, delivery: Delivery, reason: Death, revision: u64) -> Story {
         let Delivery { item, attempt: attempts } = delivery;
         let last = if reason == Death::Rejected { Failure::Rejected } else { Failure::LeaseEnded };
@@ -176,7 +176,7 @@ impl Story {
         self.then(Call::Ack { queue: 0, deliveries: vec![delivery] }, unknown())
     }
 
-    /// Time passes.
+    /// Advances the clock.
     pub fn wait_ms(mut self, ms: u64) -> Story {
         self.clock += ms * 1_000;
         self

@@ -1,6 +1,8 @@
-//! The rarer operations: rooms that come and go, documents that are renamed and deleted, presence, ephemeral messages.
+//! Records the less frequent operations: creating and deleting rooms, renaming and deleting documents, presence, and
+//! ephemeral messages.
 //!
-//! They are apart from the load's rooms, which stay; what they say about a room's life has an order of its own.
+//! They use different rooms than the main workload, whose rooms are never deleted. The room operations have their own
+//! linearizability check.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Errand {
     pub actor: u32,
     pub invoked: u64,
-    /// None as long as nobody answered.
+    /// Time of the reply; `None` if there was none.
     pub answered: Option<u64>,
     pub call: ErrandCall,
     pub told: ErrandTold,
@@ -17,7 +19,7 @@ pub struct Errand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrandCall {
-    /// Labels are metadata of the room; each is written once.
+    /// Creates a room with a label in its metadata. Each label is written only once.
     CreateRoom {
         room: u16,
         label: u32,
@@ -25,7 +27,7 @@ pub enum ErrandCall {
     GetRoom {
         room: u16,
     },
-    /// `expected`: the label that was read with the etag which is the condition.
+    /// Sets the room's label. `expected` is the label that was read together with the etag used as precondition.
     UpdateRoom {
         room: u16,
         label: u32,
@@ -51,20 +53,20 @@ pub enum ErrandCall {
 #[serde(rename_all = "snake_case")]
 pub enum ErrandTold {
     Done,
-    /// The room is there, with this label.
+    /// The room exists and has this label.
     Label(u32),
-    /// There is no such room.
+    /// The room does not exist.
     Absent,
-    /// There is one already.
+    /// The room already exists.
     Present,
-    /// The room is there and is not as the condition wants it.
+    /// The room exists, but the etag precondition failed.
     Mismatch,
     Refused(String),
     Unknown(String),
 }
 
 impl ErrandCall {
-    /// Every kind, as a summary names them.
+    /// Names of all kinds of call, as used in summaries.
     pub const KINDS: [&str; 15] = [
         "create room",
         "get another room",

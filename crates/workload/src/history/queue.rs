@@ -1,15 +1,15 @@
-//! Records of queues: settings, options of items, streams of deliveries, dead letters.
+//! History types for queues: queue settings, item options, stream deliveries and dead letters.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Delivery, Value};
 
-/// A queue of the load as it was made, in each room. Everywhere else it is its place in the list of them.
+/// Settings of a queue that the workload creates in each room. Elsewhere a queue is identified by its index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRules {
-    /// Without the room.
+    /// Queue name, without the room prefix.
     pub name: String,
-    /// Deliveries after which an item is a dead letter; 0 for as many as it takes.
+    /// Number of deliveries after which an item is dead-lettered; 0 means unlimited.
     pub max_attempts: u32,
 }
 
@@ -20,9 +20,9 @@ pub struct ItemOptions {
     pub priority: u8,
     pub delay_ms: u64,
     pub group: Option<u16>,
-    /// Its value is its message id.
+    /// True if the item's value is also used as its message id.
     pub named: bool,
-    /// It was sent before with the same message id, whatever came of that, and not long ago.
+    /// True if the same message id was sent shortly before, with any outcome.
     pub again: bool,
     /// Length of a large body; none for a small one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,13 +32,13 @@ pub struct ItemOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Received {
     pub delivery: Delivery,
-    /// None: the body is not what anybody sent.
+    /// `None` if the body is corrupt or was not sent by the workload.
     pub value: Option<Value>,
-    /// The revision that sent it, as the delivery says.
+    /// Revision at which the item was sent, according to the delivery.
     pub sent_revision: u64,
 }
 
-/// Deliveries that one consumer received under one name, over all its streams.
+/// Deliveries that one named consumer received, across all its streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consumption {
     pub consumer: u32,
@@ -48,36 +48,37 @@ pub struct Consumption {
     /// Times at which the consumer opened its streams. Earlier leases may end then.
     #[serde(default)]
     pub streams: Vec<u64>,
-    /// In the order in which it came.
+    /// The deliveries, in the order they arrived.
     pub handed: Vec<Handed>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handed {
-    /// Time at which the consumer opened the stream that brought it.
+    /// Time at which the consumer opened the stream that carried this delivery.
     pub asked: u64,
     pub at: u64,
-    /// Revision of its lease; none for a delivery that the consumer held before. Each new stream may bring that again.
+    /// Revision that created the lease. `None` for a delivery that the consumer already held, which each new stream may
+    /// repeat.
     pub revision: Option<u64>,
     pub received: Received,
 }
 
-/// An item among the dead letters of a queue, in the end.
+/// A dead letter found at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
-    /// Whose dead letters it was found among.
+    /// Index of the queue whose dead letters contained this item.
     pub of: u16,
     /// Queue and item number that the dead letter names as its origin.
     pub queue: String,
     pub item: u64,
-    /// None: the body is not what anybody sent.
+    /// `None` if the body is corrupt or was not sent by the workload.
     pub value: Option<Value>,
     pub reason: Death,
-    /// Number of its deliveries.
+    /// Number of times that the item was delivered.
     pub attempts: u32,
-    /// Its failed deliveries as far as they are kept, oldest first.
+    /// The item's retained failed deliveries, oldest first.
     pub failures: Vec<(u32, Failure)>,
-    /// Revision of the change that made it a dead letter.
+    /// Revision at which the item was dead-lettered.
     pub revision: u64,
 }
 
@@ -98,7 +99,7 @@ pub enum Failure {
     Unspecified,
 }
 
-/// The values of a send that became items, with their numbers: those that were left out took none.
+/// Pairs the values of a send with their item numbers, skipping duplicates, which get no number.
 pub fn numbered<'a>(
     values: &'a [Value],
     first_item: u64,

@@ -1,7 +1,7 @@
-//! Values that name themselves: each is written once, by one writer, so whoever reads it can say whose it is.
+//! Self-identifying test values. Each is written once by one writer, so a reader can tell which write it came from.
 //!
-//! A body carries its value, its own length, and padding that follows from both, so a single wrong or missing byte makes
-//! it nobody's. In a document a value is a token (`[w3-17]`); tokens are typed as a whole and nobody types inside one.
+//! A body holds its value, its length, and padding derived from both, so any wrong or missing byte is detected. In a
+//! document, a value is a token such as `[w3-17]`. Tokens are inserted whole and never edited inside.
 
 use std::fmt;
 use std::num::ParseIntError;
@@ -10,10 +10,10 @@ use std::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Shortest of the small bodies, and how many lengths there are from there on.
+/// Minimum length of a small body, and the number of possible lengths from there.
 const SMALL_BYTES: (usize, u64) = (48, 464);
 
-/// The serial-th value of a writer; a writer writes to one room and one place only.
+/// A unique value, identified by writer and serial number. Each writer writes to a single resource of one room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Value {
@@ -22,12 +22,12 @@ pub struct Value {
 }
 
 impl Value {
-    /// A small body; its length follows from the value.
+    /// Returns a small body, whose length is derived from the value.
     pub fn body(self) -> Bytes {
         self.body_of(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
     }
 
-    /// A body of exactly this length: `w3-17 4096 `, then padding.
+    /// Returns a body of exactly `bytes` bytes: a header such as `w3-17 4096 `, then padding.
     pub fn body_of(self, bytes: usize) -> Bytes {
         let mut body = Vec::with_capacity(bytes + size_of::<u64>());
         body.extend_from_slice(format!("{self} {bytes} ").as_bytes());
@@ -39,7 +39,7 @@ impl Value {
         body.into()
     }
 
-    /// Numbers that differ by value and by length of the body (xorshift).
+    /// Returns an xorshift generator seeded by the value and the body length.
     fn padding(self, bytes: usize) -> impl FnMut() -> u64 {
         let seed = (u64::from(self.writer) << 32 | u64::from(self.serial)) ^ (bytes as u64).rotate_right(16);
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
@@ -51,7 +51,7 @@ impl Value {
         }
     }
 
-    /// The value of a body; none if a byte of it is missing or not as it was written.
+    /// Parses the value from a body. Returns `None` if any byte is missing or wrong.
     pub fn of_body(body: &[u8]) -> Option<Value> {
         let mut words = body.splitn(3, |byte| *byte == b' ').map(str::from_utf8);
         let value: Value = words.next()?.ok()?.parse().ok()?;
@@ -65,7 +65,7 @@ impl Value {
     }
 }
 
-/// The values of a text in their order; what is no token comes as it stands.
+/// Parses a text into its tokens, in order. Text that is not a token is returned as `Err`.
 pub fn tokens(text: &str) -> Vec<Result<Value, String>> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -102,7 +102,7 @@ impl FromStr for Value {
             Some(writer.parse().and_then(|writer| Ok(Value { writer, serial: serial.parse()? })))
         };
         let value = parse().and_then(Result::ok).ok_or_else(|| NotAValue(text.to_owned()))?;
-        // `w01-1` and `w+1-1` parse as numbers too, and nobody wrote them.
+        // Reject non-canonical forms such as `w01-1` and `w+1-1`, which would otherwise parse.
         if value.to_string() == text { Ok(value) } else { Err(NotAValue(text.to_owned())) }
     }
 }
@@ -121,17 +121,17 @@ impl TryFrom<String> for Value {
     }
 }
 
-/// Values as runs of serials: a thousand tokens of a document in a few numbers.
+/// A set of values, stored compactly as ranges of serial numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Values {
-    /// By writer and first serial: writer, first and last serial of each run.
+    /// Sorted ranges, each as (writer, first serial, last serial).
     runs: Vec<(u32, u32, u32)>,
-    /// Text that is no writer's token, and repeated tokens.
+    /// Text that is not a valid token, and duplicate tokens.
     pub odd: Vec<String>,
 }
 
 impl Values {
-    /// The values of a text.
+    /// Collects the values of all tokens in a text.
     pub fn of_text(text: &str) -> Values {
         let (mut values, mut odd) = (Vec::new(), Vec::new());
         for token in tokens(text) {
@@ -196,7 +196,7 @@ mod tests {
             assert_eq!(Value::of_body(&body[..length]), None, "{length}");
         }
         assert_eq!(Value::of_body(&[&body[..], &[0]].concat()), None);
-        // The end of one body behind the beginning of another: their padding differs from the first byte on.
+        // Splicing two bodies is detected, because their padding differs from the first byte.
         let other = value(3, 17).body_of(16 << 10);
         assert_eq!(Value::of_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
     }

@@ -1,4 +1,4 @@
-//! One actor: its turns, its session, and how it asks and records.
+//! An actor of the workload: paces its actions, opens sessions, and records each request and its outcome.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,18 +13,18 @@ use super::reply::{Told, outcome_of};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, Outcome};
 
-/// After this an operation is unknown. Longer than an election and a restart, shorter than most outages, so that both
-/// happen: answers after a failover, and answers that nobody waits for any more.
+/// Timeout after which an operation's outcome is unknown. It is longer than an election or a restart but shorter than
+/// most outages, so that runs see both replies after a failover and timeouts.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(15);
-/// Longest time for resuming a session: as long as a call waits for its answer.
+/// Time limit for resuming a session; the same as a call's timeout.
 const RECONNECT_FOR: Duration = ANSWER_WITHIN;
-/// An orderly end of a session; one that takes longer is dropped instead.
+/// Time limit for closing a session gracefully, after which it is dropped.
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 
 pub struct Actor {
     pub number: u32,
     pub room: usize,
-    /// `rooms/{room}`.
+    /// Resource name of the room, `rooms/{room}`.
     pub name: String,
     pub client: Client,
     pub recorder: Arc<Recorder>,
@@ -40,7 +40,7 @@ pub struct Attached {
     pub number: u32,
 }
 
-/// Turns of one actor; what it missed while it waited for an answer is not caught up.
+/// Returns the timer for an actor's turns. Turns missed while waiting for a reply are skipped.
 pub fn pace(every: Duration) -> Interval {
     let mut pace = tokio::time::interval_at(Instant::now() + every, every);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -48,7 +48,7 @@ pub fn pace(every: Duration) -> Interval {
 }
 
 impl Actor {
-    /// Waits for the next turn; false when there is none.
+    /// Waits for the actor's next turn. Returns false if the run has stopped or the history is full.
     pub async fn turn(&mut self) -> bool {
         tokio::select! {
             _ = self.stopped.wait_for(|stopped| *stopped) => false,
@@ -60,12 +60,12 @@ impl Actor {
     pub fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopped = self.stopped.clone();
         async move {
-            // A workload that is gone has stopped too.
+            // A dropped workload also counts as stopped.
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }
     }
 
-    /// Opens a session, for as many turns as it takes; none when the run is over.
+    /// Opens a session, retrying on each turn. Returns `None` when the run is over.
     pub async fn attach(&mut self) -> Option<Attached> {
         while self.turn().await {
             let options = SessionOptions { reconnect_for: RECONNECT_FOR, ..Default::default() };
@@ -76,7 +76,8 @@ impl Actor {
         None
     }
 
-    /// Asks by a session or a call and records what became of it. `send` is run once the operation is noted.
+    /// Makes a request, through a session or as a unary call, and records its outcome. `send` runs after the invocation
+    /// is recorded.
     pub async fn ask<T, R>(
         &self,
         session: Option<u32>,
@@ -106,9 +107,9 @@ impl Actor {
 }
 
 impl Attached {
-    /// Ends the session in order, if that does not take long.
+    /// Closes the session gracefully, within a time limit.
     pub async fn close(self) {
-        // One that cannot tell the cluster of its end is ended by its lease.
+        // If the close does not reach the cluster, the session ends when its lease expires.
         let _ = tokio::time::timeout(CLOSE_WITHIN, self.session.close()).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The items of one send: mostly small, in some sends one or several large ones.
+//! Builds the items of one send. Most are small; some sends include one or more large items.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use super::queue_name;
 use crate::dice::Dice;
 use crate::history::{Call, ItemOptions, Value};
 
-/// Lengths of large bodies, up to the longest that the cluster takes.
+/// Lengths of large bodies, up to the cluster's maximum item size.
 const LARGE_BYTES: [usize; 4] = [1 << 10, 16 << 10, 64 << 10, MAX_ITEM_BYTES];
-/// Items of the greatest length that fit into one send: a frame of a session, which holds the send, is 1 MiB at most.
+/// Number of maximum-size items that fit in one send, given that a session frame is limited to 1 MiB.
 pub const LARGEST: usize = 3;
 const MAX_LARGE_BYTES: usize = LARGEST * MAX_ITEM_BYTES;
 
@@ -20,12 +20,12 @@ const MAX_LARGE_BYTES: usize = LARGEST * MAX_ITEM_BYTES;
 pub struct Batch(pub Vec<(Value, ItemOptions)>);
 
 impl Batch {
-    /// Items without options.
+    /// Returns a batch of items with default options.
     pub fn plain(values: impl Iterator<Item = Value>) -> Batch {
         Batch(values.map(|value| (value, ItemOptions::default())).collect())
     }
 
-    /// Items as large as an item may be; at most [`LARGEST`] go into one send.
+    /// Returns a batch of maximum-size items. At most [`LARGEST`] fit in one send.
     pub fn largest(values: impl Iterator<Item = Value>) -> Batch {
         let options = ItemOptions { large_bytes: Some(MAX_ITEM_BYTES as u32), ..ItemOptions::default() };
         Batch(values.map(|value| (value, options)).collect())
@@ -36,7 +36,7 @@ impl Batch {
         SendItemsRequest { parent: queue_name(room, queue), items, request_id, ..Default::default() }
     }
 
-    /// The send as the history notes it.
+    /// Returns the history record for sending this batch.
     pub fn call(&self, queue: u16) -> Call {
         let (values, mut options): (_, Vec<ItemOptions>) = self.0.iter().copied().unzip();
         if options.iter().all(|options| *options == ItemOptions::default()) {
@@ -61,12 +61,12 @@ fn new_item(value: Value, options: &ItemOptions) -> NewItem {
     }
 }
 
-/// Decides which items of an actor are large. Its dice are its own: a load without large items acts as if there were none
-/// of this.
+/// Chooses which of an actor's items are large. Uses its own random generator, so that it does not affect the actor's
+/// other choices.
 #[derive(Debug, Clone)]
 pub struct Sizes {
     dice: Dice,
-    /// Sends of a thousand that have large items.
+    /// Sends per thousand that have large items.
     large_sends: usize,
 }
 
@@ -75,7 +75,7 @@ impl Sizes {
         Sizes { dice: Dice::new(seed ^ 0x517e_0001), large_sends }
     }
 
-    /// Makes some of a batch's new items large, in most batches none. What is sent again keeps its size.
+    /// Occasionally makes some of a batch's new items large. Resent items keep their size.
     pub fn choose(&mut self, batch: &mut Batch) {
         if self.dice.roll(1_000) >= self.large_sends {
             return;
@@ -102,7 +102,7 @@ mod tests {
         Batch::plain((1..=items).map(|serial| Value { writer: 1, serial }))
     }
 
-    /// Batches of up to six items, as many as there are sends in a long run.
+    /// Returns 20,000 batches of up to six items, about as many as a long run sends.
     fn chosen(large_sends: usize) -> Vec<Batch> {
         let mut sizes = Sizes::new(7, large_sends);
         let mut batches: Vec<Batch> = (0..20_000).map(|send| batch(1 + send % 6)).collect();

@@ -1,5 +1,5 @@
-//! Takes items out of queues by receives: most are acknowledged at once, some never (their lease ends), some too late. Of
-//! the rich queue each has its fate.
+//! Consumers that use receive calls. They ack most deliveries at once, some too late, and some never, so that leases
+//! expire. For the queue with item options, `Fates` chooses the action for each delivery.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,17 +18,17 @@ use super::queues::{PLAIN, RICH};
 use super::reply::Told;
 use crate::history::{AckResult, Answer, Call, Delivery, Received, Value};
 
-/// Most items of one receive.
+/// Upper bound for the number of items per receive.
 const RECEIVE_ITEMS: usize = 6;
-/// Long against the way to the acknowledgement, short enough that many leases end in a run.
+/// Lease duration: much longer than an ack takes, but short enough that many leases expire in a run.
 pub const LEASE: Duration = Duration::from_secs(5);
 const WAIT: Duration = Duration::from_millis(500);
-/// Deliveries of a hundred that are forgotten, and that are acknowledged only after their lease has ended.
+/// Percentage of deliveries that are never acked, and percentage acked only after their lease has expired.
 const FORGOTTEN: usize = 4;
 const LATE: usize = 4;
 /// Time from a delivery to its late acknowledgement.
 pub const LATE_AFTER: Duration = Duration::from_secs(7);
-/// Turns of a hundred in which a consumer goes away with all that it holds.
+/// Percentage of turns on which a consumer closes its session without settling the deliveries it holds.
 const LEAVING: usize = 2;
 
 pub async fn consume(mut actor: Actor) {
@@ -56,7 +56,7 @@ pub async fn consume(mut actor: Actor) {
     }
 }
 
-/// A consumer of the rich queue.
+/// Consumes from the queue whose items have options.
 pub async fn consume_rich(mut actor: Actor) {
     let mut fates = Fates::default();
     while let Some(attached) = actor.attach().await {
@@ -79,7 +79,7 @@ async fn receive(actor: &Actor, attached: &Attached, queue: u16) -> Told<Receive
     actor.ask(Some(attached.number), call, || attached.session.receive_items(request), received).await
 }
 
-/// A receive of one of a room's queues.
+/// Builds a receive request for one of a room's queues.
 pub fn receive_request(room: &str, queue: u16, most: u32, wait: Duration, lease: Duration) -> ReceiveItemsRequest {
     ReceiveItemsRequest {
         parent: queue_name(room, queue),
@@ -90,13 +90,13 @@ pub fn receive_request(room: &str, queue: u16, most: u32, wait: Duration, lease:
     }
 }
 
-/// Reads a receive's answer: the revision and the deliveries.
+/// Converts a receive response to its history record: the revision and the deliveries.
 pub fn received(response: &ReceiveItemsResponse) -> (u64, Answer) {
     let deliveries = response.deliveries.iter().map(received_one).collect();
     (response.revision, Answer::Received { deliveries })
 }
 
-/// Reads one delivery.
+/// Converts one delivery to its history record.
 pub fn received_one(delivered: &Delivered) -> Received {
     Received {
         delivery: delivery(delivered),
@@ -110,7 +110,7 @@ pub fn delivery(delivered: &Delivered) -> Delivery {
     Delivery { item, attempt }
 }
 
-/// Acknowledges by a session, or by a call with a request id.
+/// Acks deliveries through the session if one is given, otherwise by a unary call with a request id.
 pub async fn ack(
     actor: &Actor,
     attached: Option<&Attached>,
@@ -140,14 +140,14 @@ pub fn ids(deliveries: &[Delivery]) -> Vec<DeliveryId> {
     deliveries.iter().map(|Delivery { item, attempt }| DeliveryId { item: *item, attempt: *attempt }).collect()
 }
 
-/// Returns the request id of a call about these deliveries. It is unique: a consumer makes each kind of call once for a
-/// delivery, and items are numbered by queue.
+/// Returns the request id for a call on these deliveries. It is unique, because a consumer makes each kind of call once
+/// per delivery and item numbers are unique per queue.
 pub fn request_id(actor: &Actor, what: &str, queue: u16, deliveries: &[Delivery]) -> String {
     let Delivery { item, attempt } = deliveries.first().copied().unwrap_or_default();
     format!("{what}-{}-{queue}-{item}-{attempt}", actor.number)
 }
 
-/// Reads the answer to an acknowledgement, a nack or an extension.
+/// Converts the response to an ack, nack or extension to its history record.
 pub fn settled(revision: u64, results: impl Iterator<Item = Acknowledged>) -> (u64, Answer) {
     let results = results.map(|result| match result {
         Acknowledged::Acked => AckResult::Acked,

@@ -1,8 +1,8 @@
-//! Types tokens into documents, building on what others typed.
+//! Editors that insert tokens into documents, building on each other's edits.
 //!
-//! An author's replica is thrown away when it is not known whether an update of it was taken: the next one has another
-//! Yjs client, so no clock is ever used for two updates. Replicas hold committed updates only, and their own that were
-//! acknowledged; a document that refuses to go on from there has lost something.
+//! If the outcome of a push is unknown, the editor discards its replica and continues with a new Yjs client id, so no
+//! clock is used for two updates. Replicas therefore hold only committed updates. If the server rejects an update built
+//! on them, it has lost data.
 
 use bytes::Bytes;
 use conclave_client::UpdateKind;
@@ -16,12 +16,12 @@ use super::{DOCUMENTS, document_name};
 use crate::history::{Answer, Call, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
-/// Turns of a hundred in which an author takes in what others typed.
+/// Percentage of turns on which an editor fetches the other editors' updates.
 const CATCHING_UP: usize = 10;
-/// Turns of a hundred in which a session is ended and another one begun.
+/// Percentage of turns on which an editor closes its session and opens a new one.
 const LEAVING: usize = 2;
 
-/// One author's hand in one document.
+/// One editor's state for one document.
 struct Hand {
     document: u16,
     writer: u32,
@@ -61,7 +61,7 @@ impl Hand {
         *self = Hand::new(actor, self.document);
     }
 
-    /// Types one token; false if it is not known whether it stands.
+    /// Inserts and pushes one token. Returns false unless the push was acknowledged.
     async fn type_one(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
         self.serial += 1;
         let value = Value { writer: self.writer, serial: self.serial };
@@ -74,7 +74,7 @@ impl Hand {
         matches!(actor.ask(Some(attached.number), call, send, pushed).await, Told::Done(_))
     }
 
-    /// Tokens go between tokens: at the beginning, at the end, or behind a `]`.
+    /// Returns an update that inserts the token between existing tokens: at the start, at the end, or after a `]`.
     fn edit(&mut self, actor: &mut Actor, value: Value) -> Option<Bytes> {
         let text = self.replica.text(ROOT);
         let at = match actor.dice.roll(4) {
@@ -85,12 +85,12 @@ impl Hand {
                 text[from..].find(']').map_or(text.len(), |end| from + end + 1)
             }
         };
-        // Tokens are ASCII, so bytes are the units that positions count.
+        // Tokens are ASCII, so byte offsets equal Yjs positions.
         self.replica.edit(ROOT, &[Edit { at: at as u32, delete: 0, insert: value.token() }]).ok()
     }
 
-    /// Takes in what the document has beyond this replica. What cannot be had now is had another time; a replica that
-    /// is in disorder is thrown away.
+    /// Fetches and applies the updates that this replica lacks. A failed fetch is ignored; if an update fails to apply,
+    /// the replica is discarded.
     async fn catch_up(&mut self, actor: &Actor) {
         let vector = self.replica.state_vector();
         let name = document_name(&actor.name, self.document);
@@ -103,7 +103,7 @@ impl Hand {
     }
 }
 
-/// Fetches the updates that a state vector lacks; none if the document cannot be read now.
+/// Fetches the updates that are missing from `state_vector`. Returns `None` if the document cannot be read now.
 async fn missing(client: &conclave_client::Client, name: String, state_vector: Bytes) -> Option<Vec<Bytes>> {
     let request = OpenDocumentRequest { name, state_vector, create: Some(false), ..Default::default() };
     let mut stream = client.open_document(request).await.ok()?;

@@ -1,8 +1,9 @@
-//! The quiet phase: all hosts are up and nobody writes any more, so everything is read back.
+//! The final phase of a run: with all hosts up and no writers, reads all data back.
 //!
-//! First the queues are emptied, which is work like any other and is recorded as such, and their dead letters are looked
-//! at. Then each room is read as a whole: its log, its documents by those who kept them open and by new readers, and what followers missed. A write whose
-//! answer nobody waited for may still arrive meanwhile; the room's revision shows it, and the room is read once more.
+//! First the queues are drained, which is recorded like any other operation, and their dead letters are listed. Then
+//! each room is read in full: its log, its documents (through long-lived and new readers), and the messages that
+//! subscribers missed. A timed-out write may still be applied meanwhile; the room's revision then changes, and the room
+//! is read again.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,16 +28,16 @@ use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, T
 use crate::news::described_text;
 use crate::patience::eventually;
 
-/// After all faults are healed a queue must be empty this soon: leases that are still held end first.
+/// Time limit for draining a queue after all faults are healed, including the wait for outstanding leases to expire.
 const DRAIN_WITHIN: Duration = Duration::from_secs(60);
-/// Lease of the items that are taken out of the queues in the end: they are acknowledged at once.
+/// Lease duration while draining. The items are acked immediately.
 const LEASE: Duration = Duration::from_secs(30);
 const WAIT: Duration = Duration::from_secs(1);
 const DRAIN_ITEMS: u32 = 100;
-/// Most readings of a room: one is repeated if something was still on its way.
+/// Maximum attempts to read a room. The read is repeated if a late write changed the room.
 const READINGS: usize = 10;
 
-/// Reads all rooms back. An error means that the cluster does not answer.
+/// Reads all rooms back. An error means that the cluster is not responding.
 pub async fn read(
     client: &Client,
     recorder: &Arc<Recorder>,
@@ -63,7 +64,7 @@ pub async fn revision(client: &Client, room: &str) -> Result<u64> {
     Ok(client.get_room(request).await?.revision)
 }
 
-/// Takes everything out of some of a room's queues; returns what is left in each when the time is over.
+/// Drains the given queues of a room. Returns the number of items left in each at the time limit.
 pub async fn drain(
     client: &Client,
     recorder: &Arc<Recorder>,
@@ -114,7 +115,7 @@ async fn empty_once(actor: &Actor, queue: u16) {
     let (_, Answer::Received { deliveries }) = received(&response) else { return };
     let deliveries: Vec<Delivery> = deliveries.into_iter().map(|received| received.delivery).collect();
     if !deliveries.is_empty() {
-        // What it came to is recorded; what was not acknowledged comes back.
+        // The outcome is recorded, and items whose ack failed are redelivered.
         let _ = ack(actor, None, queue, deliveries).await;
     }
 }
@@ -125,7 +126,7 @@ async fn size_of(client: &Client, room: &str, queue: u16) -> Result<u64> {
         let answer = client.get_queue(GetQueueRequest { name: name.clone(), ..Default::default() }).await;
         match answer {
             Ok(answer) => Ok(answer.queue.context("a queue")?.size),
-            // Nobody sent anything or received from it.
+            // The queue was never created, because no client used it.
             Err(error) if error.code == tonic::Code::NotFound => Ok(0),
             Err(error) => Err(error.into()),
         }

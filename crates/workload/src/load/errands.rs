@@ -1,4 +1,4 @@
-//! Runs the rarer errands, on rooms of their own that come and go.
+//! Runs the less frequent operations, in separate rooms that are created and deleted during the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,23 +19,23 @@ use super::reply::outcome_of;
 use crate::history::{ErrandCall, ErrandTold, Outcome};
 use crate::news::ROOT;
 
-/// Rooms that come and go.
+/// Number of rooms that are repeatedly created and deleted.
 const ROOMS: u16 = 2;
-/// Metadata that says who wrote the room's present state.
+/// Metadata key whose value identifies the write that last changed the room.
 const LABEL: &str = "label";
-/// Yjs clients of scratch documents, apart from all others.
+/// Base of the Yjs client ids for scratch documents, chosen not to collide with other ids.
 const SCRATCH_CLIENTS: u64 = 1 << 41;
 /// Time for which a stream is read.
 const LISTENS_FOR: Duration = Duration::from_millis(300);
 
-/// State of a room as an actor last read it, for the condition of its next write.
+/// The room state that an actor last read, used as the precondition of its next update.
 #[derive(Clone)]
 struct Seen {
     label: u32,
     etag: String,
 }
 
-/// One actor's errands. `base`: a room that stays, for what needs one.
+/// Runs one actor's less frequent operations. `base` is a permanent room for the operations that need one.
 pub async fn run(mut actor: Actor, base: String) {
     let (number, mut serial) = (actor.number, 0);
     let mut seen: Vec<Option<Seen>> = vec![None; usize::from(ROOMS)];
@@ -43,7 +43,7 @@ pub async fn run(mut actor: Actor, base: String) {
         let room = actor.dice.roll(usize::from(ROOMS)) as u16;
         let name = format!("rooms/{base}-{room}");
         serial += 1;
-        // Labels of two actors never meet.
+        // Including the actor number makes labels unique across actors.
         let label = number * 1_000_000 + serial;
         match actor.dice.roll(12) {
             0 | 1 => create(&actor, room, name, label).await,
@@ -107,7 +107,7 @@ fn labelled(label: u32) -> BTreeMap<String, String> {
     [(LABEL.to_owned(), label.to_string())].into()
 }
 
-/// A document is typed into, seen to, renamed and deleted.
+/// Creates a scratch document, sends awareness for it, renames it and deletes it.
 async fn documents(actor: &Actor, base: &str, serial: u32) {
     let name = |suffix: &str| format!("rooms/{base}/documents/scratch-{}-{serial}{suffix}", actor.number);
     let client = YjsClient(SCRATCH_CLIENTS + (u64::from(actor.number) << 20) + u64::from(serial));
@@ -125,7 +125,7 @@ async fn documents(actor: &Actor, base: &str, serial: u32) {
     actor.errand(ErrandCall::DeleteDocument, actor.client.delete_document(delete)).await;
 }
 
-/// The participant comes, looks who is there, says something, and goes.
+/// Attaches a participant, lists the participants, sends an ephemeral message, and detaches.
 async fn people(actor: &Actor, base: &str) {
     let parent = format!("rooms/{base}");
     let attach = AttachParticipantRequest { parent: parent.clone(), replace: true, ..Default::default() };
@@ -141,7 +141,7 @@ async fn people(actor: &Actor, base: &str) {
     }
 }
 
-/// Each stream of a room is opened and listened to for a moment.
+/// Opens the room's ephemeral, participant and room streams, and reads each briefly.
 async fn listen(actor: &Actor, base: &str) {
     let name = format!("rooms/{base}");
     let receive = ReceiveEphemeralRequest { parent: name.clone(), ..Default::default() };
@@ -164,17 +164,17 @@ async fn hear<R: conclave_client::StreamRequest>(stream: Option<EventStream<R>>)
             }
         }
     };
-    // Whether it was live by then is the stream's matter.
+    // A timeout is fine: the stream need not become live in this time.
     let _ = timeout(LISTENS_FOR, listening).await;
 }
 
 impl Actor {
-    /// An errand that is only to be answered.
+    /// Runs and records an operation whose response content is not checked.
     async fn errand<T>(&self, call: ErrandCall, asked: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
         self.told(call, asked, |_| ErrandTold::Done).await
     }
 
-    /// An errand and what its answer says.
+    /// Runs an operation and records the outcome that `says` derives from its response.
     async fn told<T>(
         &self,
         call: ErrandCall,

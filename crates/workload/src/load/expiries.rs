@@ -1,7 +1,7 @@
-//! Lets leases end, as many as are wanted: consumers take whatever is ready and acknowledge nothing, or too late; then
-//! others come and take everything out.
+//! A workload that forces a given number of lease expiries. Consumers receive all ready items and ack them late or
+//! never. At the end the queues are drained.
 //!
-//! Nobody gives anything back here and nothing dies, so each further attempt of an item stands for a lease that has ended.
+//! Nothing is nacked or dead-lettered here, so each redelivery means that one lease has expired.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,41 +25,42 @@ use super::{Load, Workload, ending, queue_name};
 use crate::history::{Answer, Call, Delivery, Ending, History, QueueRules, Value};
 use crate::patience::eventually;
 
-/// The shortest lease there is.
+/// The shortest lease that the API allows.
 const LEASE: Duration = Duration::from_secs(1);
 const WAIT: Duration = Duration::from_millis(500);
 const RECEIVE_ITEMS: u32 = 128;
-/// Consumers of each room that acknowledge nothing.
+/// Number of consumers per room that never ack.
 const IDLE: usize = 3;
-/// Items that the late consumer takes at once, and the longest time from the end of their lease to its acknowledgement.
+/// Items per receive for the late consumer, and the maximum delay of its ack after the lease expires.
 const LATE_ITEMS: u32 = 8;
 const LATE_BY: Duration = Duration::from_secs(2);
-/// Items of one send, while the queue is filled; afterwards one now and then, so that there are writes.
+/// Items per send while filling the queue. Afterwards one item is sent per `NOW_AND_THEN`, so that writes continue.
 const FILL: u32 = 100;
 const NOW_AND_THEN: Duration = Duration::from_secs(1);
-/// Between two turns: a receive waits for items by itself.
+/// Interval between an actor's turns. It can be short, because a receive itself waits for items.
 const PACE: Duration = Duration::from_millis(20);
-/// Items of each room: so few that the run lasts through many changes of leaders, so many that it ends.
+/// Wanted expiries per item, which sets the queue size: small enough that the run spans many leader changes, large
+/// enough that it finishes.
 const SHARE_OF_WANTED: u64 = 80;
 const FEWEST_ITEMS: u64 = 20;
 const MOST_ITEMS: u64 = 900;
 
-/// Leases that are made to end.
+/// A running workload that forces leases to expire.
 pub struct Expiries {
     workload: Workload,
     ended: Arc<Ended>,
 }
 
-/// Result of a load that lets leases expire.
+/// Result of the lease expiry workload.
 pub struct Forced {
     pub history: History,
-    /// Leases that ended, by the attempts that were delivered.
+    /// Number of expired leases, derived from the delivered attempt numbers.
     pub ended: u64,
-    /// Failed deliveries as the queues themselves count them.
+    /// Number of failed deliveries according to the queues' own counters.
     pub counted: u64,
 }
 
-/// The newest attempt of each item, by room and number.
+/// Counts expired leases by tracking the highest attempt of each item, by room and item number.
 pub struct Ended {
     attempts: Mutex<BTreeMap<(usize, u64), u32>>,
     leases: AtomicU64,
@@ -78,7 +79,7 @@ impl Ended {
         }
     }
 
-    /// Leases that have ended so far.
+    /// Returns the number of leases that have expired so far.
     pub fn leases(&self) -> u64 {
         self.leases.load(Ordering::Relaxed)
     }
@@ -87,7 +88,7 @@ impl Ended {
         self.leases() >= self.wanted
     }
 
-    /// Waits until as many leases have ended as are wanted. For one who waits.
+    /// Waits until the wanted number of leases has expired. Supports only one waiter.
     pub async fn enough(&self) {
         while !self.is_enough() {
             self.enough.notified().await;
@@ -96,7 +97,7 @@ impl Ended {
 }
 
 impl Expiries {
-    /// Fills a queue in each room and lets its leases end.
+    /// Fills a queue in each room and starts the consumers that let leases expire.
     pub async fn start(clients: Vec<Client>, load: Load, wanted: u64) -> Result<Expiries> {
         let rules = vec![QueueRules { name: name(PLAIN), max_attempts: 0 }];
         let mut workload = Workload::prepare(clients, load, rules).await?;
@@ -127,7 +128,7 @@ impl Expiries {
         self.ended.clone()
     }
 
-    /// Takes everything out of the queues and acknowledges it. All hosts must be up.
+    /// Stops the actors and drains the queues. All hosts must be up.
     pub async fn finish(mut self) -> Result<Forced> {
         self.workload.stop_actors().await?;
         let client = self.workload.clients.first().context("a load needs a client")?.clone();
@@ -154,7 +155,7 @@ impl Expiries {
     }
 }
 
-/// A room in the end, and the failed deliveries that its queue counts.
+/// Returns a room's final state and its queue's count of failed deliveries.
 async fn read(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Result<(Ending, u64)> {
     let left_in_queues = ending::drain(client, recorder, room, name, PLAIN..PLAIN + 1).await?;
     let dead_letters = eventually("dead letters", || dead_letters(client, name, PLAIN)).await?;
@@ -167,7 +168,7 @@ async fn read(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str
     Ok((Ending { revision, left_in_queues, dead_letters, ..Ending::default() }, failed))
 }
 
-/// Fills the queue, then sends an item now and then.
+/// Fills the queue, then keeps sending single items at a low rate.
 async fn fill(mut actor: Actor, items: u32) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while actor.turn().await {
@@ -175,7 +176,7 @@ async fn fill(mut actor: Actor, items: u32) {
         let batch = Batch::plain((serial + 1..=serial + count).map(|serial| Value { writer, serial }));
         serial += count;
         let request = batch.request(&actor.name, PLAIN, format!("fill-{writer}-{serial}"));
-        // Its outcome is recorded; a few items more or less make no difference.
+        // The outcome is recorded, and the exact number of items does not matter.
         let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
         if serial >= items {
             tokio::select! {
@@ -186,7 +187,7 @@ async fn fill(mut actor: Actor, items: u32) {
     }
 }
 
-/// Takes what is ready and acknowledges nothing, by a session for as long as it lasts.
+/// Receives ready items through a session and never acks them.
 async fn take(mut actor: Actor, ended: Arc<Ended>) {
     let mut receives = 0;
     while !ended.is_enough() {
@@ -203,13 +204,13 @@ async fn take(mut actor: Actor, ended: Arc<Ended>) {
     }
 }
 
-/// Takes a few and acknowledges them when their lease is over.
+/// Receives a few items at a time and acks them after their leases have expired.
 async fn take_and_be_late(mut actor: Actor, ended: Arc<Ended>) {
     let mut late: VecDeque<(Instant, Vec<Delivery>)> = VecDeque::new();
     let mut receives = 0;
     while actor.turn().await {
         if let Some((_, deliveries)) = late.pop_front_if(|(due, _)| *due <= Instant::now()) {
-            // It is stale; what it came to is recorded.
+            // The ack is expected to be stale; its outcome is recorded.
             let _ = ack(&actor, None, PLAIN, deliveries).await;
         }
         if ended.is_enough() {
@@ -227,7 +228,8 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<Ended>) {
     }
 }
 
-/// Makes each receive a consumer of its own. One consumer that lets all its leases end gets their items one at a time.
+/// Builds a receive request with a unique consumer name. A consumer that lets all its leases expire would get those
+/// items only one at a time.
 fn receive(actor: &Actor, number: u64, most: u32) -> (ReceiveItemsRequest, Call) {
     let consumer = format!("{}-{number}", actor.number);
     let request = ReceiveItemsRequest { consumer, ..receive_request(&actor.name, PLAIN, most, WAIT, LEASE) };

@@ -1,5 +1,5 @@
-//! Chooses how a consumer of the rich queue ends a delivery: it acknowledges it in time or late, nacks, rejects, extends or
-//! forgets it.
+//! Chooses what a consumer does with each delivery from the queue with item options: ack it in time or late, nack it,
+//! reject it, extend its lease, or ignore it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,33 +14,33 @@ use super::queues::RICH;
 use super::reply::Told;
 use crate::history::{Call, Delivery};
 
-/// Deliveries of a hundred with each fate; the others are acknowledged at once.
+/// Percentage of deliveries that get each action. The rest are acked at once.
 const FORGOTTEN: usize = 5;
 const LATE: usize = 5;
 const GIVEN_BACK: usize = 10;
 const REJECTED: usize = 4;
 const EXTENDED: usize = 6;
-/// Longest wait of what is given back with one.
+/// Maximum redelivery delay of a nack.
 const DELAY: Duration = Duration::from_secs(5);
-/// An extension, and when within it the acknowledgement leaves.
+/// Length of a lease extension, and the maximum time from the extension to the ack.
 const EXTENSION: Duration = Duration::from_secs(6);
 const ACKED_WITHIN: Duration = Duration::from_secs(4);
 
-/// Deliveries that one consumer still holds, by its next call about them.
+/// The deliveries that a consumer holds, grouped by its next action on them.
 #[derive(Default)]
 pub struct Fates {
     acked: Vec<Delivery>,
     given_back: Vec<Delivery>,
     rejected: Vec<Delivery>,
     extended: Vec<Delivery>,
-    /// Acknowledged later, by time.
+    /// Deliveries to ack later, sorted by due time.
     later: VecDeque<(Instant, Delivery)>,
-    /// All deliveries in these lists, and forgotten ones: each may come again meanwhile.
+    /// All deliveries for which an action was chosen, including ignored ones. A stream may deliver them again.
     decided: BTreeSet<Delivery>,
 }
 
 impl Fates {
-    /// Decides once what becomes of a delivery.
+    /// Chooses the action for a delivery, unless one was already chosen.
     pub fn decide(&mut self, actor: &mut Actor, delivery: Delivery) {
         if !self.decided.insert(delivery) {
             return;
@@ -71,7 +71,7 @@ impl Fates {
         self.later.insert(place, (due, delivery));
     }
 
-    /// Does what is due, by a session or by calls. False if it is not known what came of something.
+    /// Performs the due actions, through the session or by unary calls. Returns false if any outcome is unknown.
     pub async fn settle(&mut self, actor: &mut Actor, attached: Option<&Attached>) -> bool {
         let mut acked = std::mem::take(&mut self.acked);
         while let Some((_, delivery)) = self.later.pop_front_if(|(due, _)| *due <= Instant::now()) {

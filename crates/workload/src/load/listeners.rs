@@ -1,7 +1,7 @@
-//! Followers of the room's log, and documents kept open: each goes on after its cursor whatever happens to its stream.
+//! Clients that follow a room's log or keep a document open. Each resumes from its cursor after any stream failure.
 //!
-//! A stream that takes itself up again is dropped now and then and opened anew after its cursor, as a client does that
-//! was away.
+//! Although streams reconnect automatically, they are also dropped and reopened at random, like those of a client that
+//! was offline.
 
 use std::time::Duration;
 
@@ -17,14 +17,14 @@ use super::document_name;
 use crate::history::{DocumentCopy, Heard, Transcript, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
-/// Longest time for which a stream resumes by itself; after that the actor opens another one.
+/// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Updates of a thousand after which a listener goes away and comes back.
+/// Probability, per thousand stream updates, that a listener disconnects and reconnects.
 const LEAVING: usize = 5;
-/// Yjs clients of copies: apart from all writers.
+/// Base of the Yjs client ids for readers' replicas, chosen not to collide with the writers' ids.
 const COPY_CLIENTS: u64 = 1 << 40;
 
-/// Follows the log by a stream of its own.
+/// Follows the room's log through a dedicated gRPC stream.
 pub async fn follow_stream(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while actor.turn().await {
@@ -41,7 +41,7 @@ pub async fn follow_stream(mut actor: Actor) -> Transcript {
     transcript
 }
 
-/// Follows the log by a subscription of a session that does nothing else.
+/// Follows the room's log through a subscription in a dedicated session.
 pub async fn follow_in_session(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while let Some(attached) = actor.attach().await {
@@ -79,7 +79,7 @@ impl Transcript {
         Transcript { follower: actor.number, room: actor.room, heard, complete_to: 0, resumes: 0, breaks }
     }
 
-    /// Its cursor, which it is about to be taken up after.
+    /// Returns the revision to resume after, and counts the resumption.
     fn goes_on_after(&mut self) -> u64 {
         self.resumes += u32::from(self.complete_to > 0);
         self.complete_to
@@ -96,7 +96,7 @@ impl Transcript {
         }
     }
 
-    /// Takes what a stream told; false when it has ended.
+    /// Records one element of the stream. Returns false if the stream has ended.
     fn take(&mut self, told: Option<Result<Update, ClientError>>) -> bool {
         let update = match told {
             None => return false,
@@ -123,7 +123,7 @@ impl Transcript {
         true
     }
 
-    /// A log that refuses to go on after a revision that it told denies its own history.
+    /// Records errors which mean that the server no longer knows a revision that it has already sent.
     fn note_refusal(&mut self, error: &ClientError) {
         let code = error.code;
         if [tonic::Code::OutOfRange, tonic::Code::NotFound, tonic::Code::DataLoss].contains(&code) {
@@ -131,7 +131,7 @@ impl Transcript {
         }
     }
 
-    /// Listens on until the stream is live: for the end, when nobody posts any more.
+    /// Reads the log until the stream is live. Used at the end of a run, when posting has stopped.
     pub async fn complete(&mut self, client: &Client, room: &str) -> Result<()> {
         let mut stream = self.open(client, room).await?;
         loop {
@@ -148,7 +148,7 @@ impl Transcript {
     }
 }
 
-/// A document that is kept open through a run, or opened at its end.
+/// A reader's replica of a document, kept open throughout a run or opened at its end.
 pub struct Copy {
     pub room: usize,
     pub document: u16,
@@ -157,7 +157,7 @@ pub struct Copy {
     broken: Option<String>,
 }
 
-/// Keeps a document open.
+/// Keeps a document open and applies its updates until the run stops.
 pub async fn keep_open(mut actor: Actor, document: u16) -> Copy {
     let mut copy = Copy::new(actor.room, document, format!("kept open by {}", actor.number), u64::from(actor.number));
     while actor.turn().await {
@@ -187,7 +187,7 @@ impl Copy {
         client.open_document(OpenDocumentRequest { name, state_vector, ..Default::default() }).await
     }
 
-    /// Merges what was told; none when the stream has ended, else whether it is live.
+    /// Applies one element of the stream. Returns `None` if the stream has ended, otherwise whether it is now live.
     fn take(&mut self, told: Option<Result<Update, ClientError>>, assembly: &mut Assembly) -> Option<bool> {
         let update = told?.ok()?;
         match news(update, assembly) {
@@ -208,7 +208,7 @@ impl Copy {
         }
     }
 
-    /// Merges until the stream is live: for the end, when nobody types any more.
+    /// Applies updates until the stream is live. Used at the end of a run, when editing has stopped.
     pub async fn complete(&mut self, client: &Client, room: &str) -> Result<DocumentCopy> {
         let mut stream = self.open(client, room).await?;
         let mut assembly = Assembly::default();

@@ -1,4 +1,4 @@
-//! Posts to the room's log: in bursts by a session, and by calls with a request id that are made again.
+//! Posts messages to the room's log: in bursts through a session, and by retried unary calls with a request id.
 
 use conclave_client::ClientError;
 use conclave_proto::v1::{GetRoomRequest, GetRoomResponse, NewMessage, PostMessageRequest, PostMessageResponse};
@@ -8,13 +8,13 @@ use super::actor::{Actor, Attached};
 use super::reply::Told;
 use crate::history::{Answer, Call, Value};
 
-/// Posts in flight at once.
+/// Maximum number of posts in flight.
 const BURST: usize = 3;
-/// Turns of a hundred in which a session is ended and another one begun.
+/// Percentage of turns on which the actor closes its session and opens a new one.
 const LEAVING: usize = 2;
-/// Calls of a hundred that are made again although they were acknowledged.
+/// Percentage of acknowledged calls that are repeated to test idempotency.
 const AGAIN: usize = 10;
-/// Attempts of a call whose outcome is unknown, all with its request id.
+/// Maximum attempts for a call with unknown outcome. All use the same request id.
 const ATTEMPTS: usize = 3;
 
 fn request(room: &str, value: Value, request_id: String) -> PostMessageRequest {
@@ -26,7 +26,7 @@ fn posted(response: &PostMessageResponse) -> (u64, Answer) {
     (response.revision, Answer::Done)
 }
 
-/// Bursts of posts by a session, and reads between them that must see them.
+/// Posts in bursts through a session. After each burst it reads the room, which must reflect those posts.
 pub async fn post_in_session(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while let Some(attached) = actor.attach().await {
@@ -59,8 +59,8 @@ async fn get_room(actor: &Actor, attached: &Attached) -> Told<GetRoomResponse> {
     actor.ask(Some(attached.number), Call::GetRoom, send, |read: &GetRoomResponse| (read.revision, Answer::Done)).await
 }
 
-/// Calls with a request id. One that got no answer is made again and stays one operation; one that was acknowledged is
-/// sometimes made again as another, and must get the same answer.
+/// Posts by unary calls with a request id. Retries of an unanswered call are recorded as one operation. An acknowledged
+/// call is sometimes repeated as a separate operation, and must get the same reply.
 pub async fn post_by_calls(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while actor.turn().await {
@@ -69,14 +69,14 @@ pub async fn post_by_calls(mut actor: Actor) {
         let again = actor.dice.roll(100) < AGAIN;
         let told = actor.ask(None, Call::Post { value, again: false }, || call(&actor, value), posted).await;
         if again && matches!(told, Told::Done(_)) {
-            // Its answer is recorded; there is nothing to do about it here.
+            // The outcome is recorded for the checker and not needed here.
             let _ = actor.ask(None, Call::Post { value, again: true }, || call(&actor, value), posted).await;
         }
     }
 }
 
-/// The first answer that is one. If none is, the first error: what came of that attempt decides whether the write may
-/// have happened.
+/// Posts a message, retrying if the cluster is unavailable. If no attempt succeeds, returns the first error, which
+/// determines whether the write may have happened.
 async fn call(actor: &Actor, value: Value) -> Result<PostMessageResponse, ClientError> {
     let request = || request(&actor.name, value, format!("post-{value}"));
     let first = match actor.client.post_message(request()).await {
@@ -91,14 +91,14 @@ async fn call(actor: &Actor, value: Value) -> Result<PostMessageResponse, Client
     Err(first)
 }
 
-/// Posts so many messages at once, each by a call of its own.
+/// Posts `posts` messages concurrently, each in its own call.
 pub async fn flood(actor: Actor, posts: u32) {
     let writer = actor.recorder.next_writer();
     let post = async |serial: u32| {
         let value = Value { writer, serial };
         let request = request(&actor.name, value, format!("flood-{value}"));
         let call = Call::Post { value, again: false };
-        // Its outcome is recorded; most are refused, which is what a flood is for.
+        // The outcome is recorded. A flood is meant to get most of its posts rejected.
         let _ = actor.ask(None, call, || actor.client.post_message(request), posted).await;
     };
     futures::future::join_all((1..=posts).map(post)).await;

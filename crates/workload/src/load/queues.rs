@@ -1,5 +1,5 @@
-//! The queues of each room: a plain one, which the first send makes, and one with settings and everything that may be
-//! asked of items.
+//! The two queues of each room: a default queue, created by the first send, and a configured queue whose items use all
+//! options.
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
@@ -13,32 +13,32 @@ use super::queue_name;
 use crate::history::{DeadLetter, Death, Failure, QueueRules, Value};
 use crate::patience::eventually;
 
-/// Items without wishes; as many deliveries as the cluster's default says.
+/// Index of the queue with default settings, whose items have no options.
 pub const PLAIN: u16 = 0;
-/// Items with wishes, which die soon.
+/// Index of the queue whose items have options and are dead-lettered after few attempts.
 pub const RICH: u16 = 1;
 pub const QUEUES: u16 = 2;
 
-/// The default of a queue that nobody asked for anything.
+/// The cluster's default for `max_attempts`.
 const DEFAULT_ATTEMPTS: u32 = 10;
-/// So few that dead letters come, so many that most items do not die.
+/// Low enough that dead letters occur, but high enough that most items are acked.
 const RICH_ATTEMPTS: u32 = 3;
 const RICH_BACKOFF: Duration = Duration::from_millis(300);
-/// Dead letters of one page.
+/// Page size for listing dead letters.
 const PAGE: u32 = 500;
 
-/// Returns the rules of each room's queues.
+/// Returns the settings of the queues in each room.
 pub fn rules() -> Vec<QueueRules> {
     let rules = |queue, max_attempts| QueueRules { name: name(queue), max_attempts };
     vec![rules(PLAIN, DEFAULT_ATTEMPTS), rules(RICH, RICH_ATTEMPTS)]
 }
 
-/// Without the room.
+/// Returns a queue's name, without the room prefix.
 pub fn name(queue: u16) -> String {
     format!("jobs-{queue}")
 }
 
-/// Makes a room's queue that does more than others.
+/// Creates a room's configured queue, with few attempts and a short backoff.
 pub async fn make_rich(client: &Client, room: &str) -> Result<()> {
     let settings = QueueSettings {
         max_attempts: Some(RICH_ATTEMPTS),
@@ -72,7 +72,7 @@ pub async fn dead_letters(client: &Client, room: &str, queue: u16) -> Result<Vec
         };
         let page = match client.list_items(request).await {
             Ok(page) => page,
-            // Nothing has died.
+            // No item has been dead-lettered, so the dead-letter queue does not exist.
             Err(error) if error.code == tonic::Code::NotFound && letters.is_empty() => return Ok(letters),
             Err(error) => return Err(error.into()),
         };

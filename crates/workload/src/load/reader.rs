@@ -1,4 +1,4 @@
-//! Reads by calls, linearizable: rooms, queues, documents.
+//! An actor that makes linearizable unary reads of rooms, queues and documents.
 
 use conclave_proto::v1::{
     DescribeDocumentRequest, DescribeDocumentResponse, GetQueueRequest, GetQueueResponse, GetRoomRequest,
@@ -17,7 +17,7 @@ pub async fn read(mut actor: Actor) {
         let document = actor.dice.roll(usize::from(DOCUMENTS)) as u16;
         let client = actor.client.clone();
         let parent = actor.name.clone();
-        // What was read is recorded, and nothing here depends on it.
+        // The results are recorded for the checker and not needed here.
         match actor.dice.roll(5) {
             0 => {
                 let request = GetRoomRequest { name: parent, ..Default::default() };
@@ -47,12 +47,12 @@ pub async fn read(mut actor: Actor) {
     }
 }
 
-/// A queue's size.
+/// Converts a `GetQueue` response to its history record: the revision and the queue size.
 pub fn counted(read: &GetQueueResponse) -> (u64, Answer) {
     (read.revision, Answer::Counted { size: read.queue.as_ref().map_or(0, |queue| queue.size) })
 }
 
-/// A document's tokens; a document that cannot be read as text holds what it says.
+/// Converts a document read to its history record. If the text is unreadable, the error is recorded as invalid content.
 fn holds(read: &DescribeDocumentResponse) -> (u64, Answer) {
     let values = match described_text(&read.json) {
         Ok(text) => Values::of_text(&text),

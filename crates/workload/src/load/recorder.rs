@@ -1,7 +1,7 @@
-//! Writes a history down while it happens.
+//! Records the history during a run.
 //!
-//! Actors note an operation before they ask and its outcome when they have it; what has none in the end stays unknown.
-//! The lock is held for a push and never across an await.
+//! Actors record an operation before they send it, and its outcome when the reply arrives. An operation without a reply
+//! stays unknown. The lock is held only briefly and never across an await.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,16 +24,16 @@ pub struct Recorder {
     sessions: AtomicU32,
 }
 
-/// An operation that was noted and has no outcome yet.
+/// Handle to a recorded operation that has no outcome yet.
 #[derive(Debug)]
 pub struct Open(usize);
 
-/// A consumer of streams.
+/// Handle to a streaming consumer's record in the history.
 #[derive(Debug)]
 pub struct Consuming(usize);
 
 impl Recorder {
-    /// The run begins now.
+    /// Creates a recorder whose timestamps count from now.
     pub fn new(seed: u64, rooms: Vec<String>, queues: Vec<QueueRules>, clock: Arc<dyn Clock>) -> Recorder {
         Recorder {
             began: clock.monotonic(),
@@ -66,11 +66,11 @@ impl Recorder {
         self.lock().operations.len() >= MAX_OPERATIONS
     }
 
-    /// Notes that something is about to be asked.
+    /// Records the invocation of an operation. Must be called before the request is sent.
     pub fn invoke(&self, actor: u32, session: Option<u32>, room: usize, call: Call) -> Open {
         let outcome = Outcome::Unknown { why: "no answer until the end".to_owned() };
         let mut history = self.lock();
-        // Under the lock, so that operations stand in the order of their times.
+        // Read the time under the lock, so that operations are stored in time order.
         let invoked = self.now();
         history.operations.push(Operation { actor, session, room, invoked, answered: None, call, outcome });
         Open(history.operations.len() - 1)
@@ -86,7 +86,7 @@ impl Recorder {
         operation.outcome = outcome;
     }
 
-    /// A consumer is about to ask for streams.
+    /// Registers a streaming consumer before it opens its first stream.
     pub fn consume(&self, consumer: u32, room: usize, queue: u16, lease: Duration) -> Consuming {
         let lease_ms = u64::try_from(lease.as_millis()).unwrap_or(u64::MAX);
         let mut history = self.lock();
@@ -103,12 +103,12 @@ impl Recorder {
         now
     }
 
-    /// Notes what a consumer was handed.
+    /// Records a delivery that a consumer received through its stream.
     pub fn hand(&self, consuming: &Consuming, handed: Handed) {
         self.lock().consumptions[consuming.0].handed.push(handed);
     }
 
-    /// Notes that an errand is about to be run.
+    /// Records the invocation of one of the less frequent operations.
     pub fn set_out(&self, actor: u32, call: ErrandCall) -> Open {
         let told = ErrandTold::Unknown("no answer until the end".to_owned());
         let mut history = self.lock();
@@ -117,7 +117,7 @@ impl Recorder {
         Open(history.errands.len() - 1)
     }
 
-    /// Notes what an errand came to.
+    /// Records the outcome of one of the less frequent operations.
     pub fn come_back(&self, open: Open, told: ErrandTold) {
         let mut history = self.lock();
         let now = self.now();
@@ -128,18 +128,18 @@ impl Recorder {
         errand.told = told;
     }
 
-    /// Acknowledged writes of a room so far: what a suite waits for before it does harm, or after.
+    /// Returns the number of acknowledged writes to a room. Suites wait on it before and after injecting a fault.
     pub fn writes(&self, room: usize) -> usize {
         self.lock().of_room(room).filter(|operation| operation.is_write() && operation.revision().is_some()).count()
     }
 
-    /// Acknowledged writes of every room together.
+    /// Returns the number of acknowledged writes to all rooms.
     pub fn all_writes(&self) -> usize {
         let history = self.lock();
         history.operations.iter().filter(|operation| operation.is_write() && operation.revision().is_some()).count()
     }
 
-    /// Counts what happened so far.
+    /// Returns the counts of operations and faults so far.
     pub fn tally(&self) -> Tally {
         Tally::of(&self.lock())
     }
@@ -148,7 +148,7 @@ impl Recorder {
         self.lock().rooms.clone()
     }
 
-    /// The history so far; the recorder begins an empty one.
+    /// Returns the history so far and replaces it with an empty one.
     pub(super) fn take(&self) -> History {
         let mut history = self.lock();
         let empty = History { queues: history.queues.clone(), ..History::new(history.seed, history.rooms.clone()) };
@@ -160,13 +160,13 @@ impl Recorder {
     }
 }
 
-/// Notes faults in the history of a load.
+/// Records faults in a workload's history.
 #[derive(Clone)]
 pub struct Faults {
     recorder: Arc<Recorder>,
 }
 
-/// A fault that has begun.
+/// Handle to a recorded fault that has not been healed yet.
 #[derive(Debug)]
 #[must_use = "a fault that is never noted as healed counts against all that follows"]
 pub struct Begun(usize);
@@ -176,7 +176,7 @@ impl Faults {
         Faults { recorder }
     }
 
-    /// A fault begins now. `rooms`: those whose leader it hits, by their place in the load.
+    /// Records the start of a fault. `rooms` holds the indexes of the rooms whose leader it affects.
     pub fn begin(&self, kind: &str, detail: impl Into<String>, rooms: Vec<usize>) -> Begun {
         let mut history = self.recorder.lock();
         let began = self.recorder.now();
@@ -184,7 +184,7 @@ impl Faults {
         Begun(history.faults.len() - 1)
     }
 
-    /// It is healed: hosts run and reach each other again, whether or not they have caught up.
+    /// Records that a fault is healed: all hosts are running and connected, though they may not have caught up.
     pub fn end(&self, begun: Begun) {
         let mut history = self.recorder.lock();
         let now = self.recorder.now();
@@ -196,7 +196,7 @@ impl Faults {
         self.recorder.now()
     }
 
-    /// Faults so far.
+    /// Returns the number of faults so far.
     pub fn count(&self) -> usize {
         self.recorder.lock().faults.len()
     }

@@ -1,4 +1,4 @@
-//! Tells from an error whether its operation was certainly not done, or has an unknown outcome.
+//! Classifies errors: an operation either certainly had no effect, or has an unknown outcome.
 
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason;
@@ -10,9 +10,9 @@ use crate::history::Outcome;
 #[derive(Debug)]
 pub enum Told<T> {
     Done(T),
-    /// It certainly had no effect.
+    /// The call certainly had no effect.
     Refused,
-    /// Whoever asked must not build on either.
+    /// The call may or may not have taken effect; the caller must assume neither.
     Unknown,
 }
 
@@ -22,7 +22,8 @@ impl<T> Told<T> {
     }
 }
 
-/// In doubt it is unknown: an operation wrongly called refused would hide its own effect as somebody's phantom.
+/// Classifies an error, choosing unknown when in doubt. If an operation were wrongly recorded as rejected, the checker
+/// would report its effect as phantom data.
 pub fn outcome_of(error: &ClientError) -> Outcome {
     let named = error.reason.map_or_else(|| format!("{:?}", error.code), reason_name);
     let refused_by_code = matches!(
@@ -47,7 +48,7 @@ pub fn outcome_of(error: &ClientError) -> Outcome {
     }
 }
 
-/// Returns the reason as statuses and the API's documentation spell it.
+/// Returns the reason's name as it appears in gRPC statuses and the API documentation.
 fn reason_name(reason: ErrorReason) -> String {
     reason.as_str_name().trim_start_matches("ERROR_REASON_").to_owned()
 }

@@ -1,4 +1,4 @@
-//! Sends items with wishes: groups, delays, priorities, and message ids that are sent a second time.
+//! Sends items with options: groups, delays, priorities, and message ids, some of which are sent twice.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use super::reply::Told;
 use super::sender::sent;
 use crate::history::{ItemOptions, Value};
 
-/// Most new items of one send.
+/// Maximum number of new items per send.
 const BATCH: usize = 3;
-/// Turns by a session before as many by calls.
+/// The actor alternates between a session and unary calls, switching after this many turns.
 const TURNS: usize = 50;
-/// Sends of a hundred that bring what was sent just before once more.
+/// Percentage of sends that repeat the previous send's items that had a message id.
 const AGAIN: usize = 20;
-/// Items of a hundred that have each of these; of those that have a group none has a delay.
+/// Percentage of items that get each option. Items in a group never have a delay.
 const GROUPED: usize = 40;
 const DELAYED: usize = 15;
 const PRIORITISED: usize = 30;
 const NAMED: usize = 60;
 const GROUPS: usize = 3;
-/// Longest delay: well beyond what a lease may be off, far below the length of a run.
+/// Maximum delay: well above the checker's tolerance for leases, and far below the length of a run.
 const DELAY: Duration = Duration::from_secs(5);
 
 pub async fn send(mut actor: Actor) {
@@ -45,10 +45,10 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = items.next(&mut actor);
-            // Of the send, not of its items: what is sent again is another request.
+            // The request id is unique per send, so resent items are deduplicated only by message id.
             let request_id = format!("rich-{}-{}", items.writer, items.sends);
             let request = batch.request(&actor.name, RICH, request_id);
-            // Its outcome is recorded, and the next batch is another matter, also where it repeats this one.
+            // The outcome is recorded and does not affect the next batch, even one that repeats these items.
             let _ = actor.ask(None, batch.call(RICH), || actor.client.send_items(request), sent).await;
         }
     }
@@ -70,7 +70,7 @@ impl Items {
             let again = self.last.0.iter().map(|(value, options)| (*value, ItemOptions { again: true, ..*options }));
             batch.0.extend(again);
         }
-        // One that repeats something may bring nothing new.
+        // A send that repeats items need not contain any new ones.
         let fewest = usize::from(batch.0.is_empty());
         for _ in 0..fewest + actor.dice.roll(BATCH) {
             self.serial += 1;

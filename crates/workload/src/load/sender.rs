@@ -1,4 +1,4 @@
-//! Sends items to the plain queue: batches, by a session for some turns and by calls with a request id for others.
+//! Sends batches of items to the default queue, alternating between a session and unary calls with a request id.
 
 use conclave_proto::v1::SendItemsResponse;
 
@@ -8,12 +8,12 @@ use super::queues::PLAIN;
 use super::reply::Told;
 use crate::history::{Answer, Value};
 
-/// Most items of one send.
+/// Maximum number of items per send.
 const BATCH: usize = 4;
-/// Turns by a session before as many by calls.
+/// The actor alternates between a session and unary calls, switching after this many turns.
 const TURNS: usize = 50;
 
-/// Reads a send's answer: the revision and the numbers of its items.
+/// Converts a send response to its history record: the revision and the item numbers.
 pub fn sent(response: &SendItemsResponse) -> (u64, Answer) {
     let SendItemsResponse { first_item, revision, duplicates } = response;
     (*revision, Answer::Sent { first_item: *first_item, duplicates: duplicates.clone() })
@@ -41,14 +41,13 @@ pub async fn send(mut actor: Actor) {
             }
             let batch = values.next(&mut actor);
             let request = batch.request(&actor.name, PLAIN, format!("send-{}-{}", values.writer, values.serial));
-            // Its outcome is recorded, and the next batch is another matter.
+            // The outcome is recorded and does not affect the next batch.
             let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
         }
     }
 }
 
-/// Sends large items in a row, each call once the one before is answered: more than a host's log holds before it has to
-/// write tables.
+/// Sends maximum-size items in sequential calls, enough data to force the hosts to flush SST files.
 pub async fn send_much(actor: Actor, calls: u32) {
     let writer = actor.recorder.next_writer();
     for call in 0..calls {
@@ -58,7 +57,7 @@ pub async fn send_much(actor: Actor, calls: u32) {
         let first = call * LARGEST as u32 + 1;
         let batch = Batch::largest((first..first + LARGEST as u32).map(|serial| Value { writer, serial }));
         let request = batch.request(&actor.name, PLAIN, format!("much-{writer}-{call}"));
-        // Its outcome is recorded, and the next send is another matter.
+        // The outcome is recorded and does not affect the next send.
         let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
     }
 }
@@ -69,7 +68,7 @@ struct Values {
 }
 
 impl Values {
-    /// The next batch.
+    /// Returns the next batch to send.
     fn next(&mut self, actor: &mut Actor) -> Batch {
         let first = self.serial + 1;
         self.serial += 1 + actor.dice.roll(BATCH) as u32;

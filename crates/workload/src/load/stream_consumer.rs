@@ -1,5 +1,7 @@
-//! Consumes the rich queue by a stream of deliveries, under one name for the whole run. When it opens another
-//! stream, its deliveries have failed if the gateway reported the disconnect, and are sent again otherwise.
+//! Consumes the queue with item options through a delivery stream, under one consumer name for the whole run.
+//!
+//! When the consumer reopens its stream, its outstanding deliveries have failed if the gateway reported the disconnect.
+//! Otherwise they are sent again.
 
 use conclave_client::{ClientError, EventStream, Update, UpdateKind};
 use conclave_proto::v1::ConsumeItemsRequest;
@@ -14,9 +16,9 @@ use super::queues::RICH;
 use super::recorder::Consuming;
 use crate::history::Handed;
 
-/// Deliveries that it holds at once.
+/// Maximum number of unsettled deliveries that the consumer holds.
 const WINDOW: u32 = 6;
-/// Turns of a hundred after which the stream is dropped and asked for anew.
+/// Percentage of turns on which the consumer drops its stream and opens a new one.
 const LEAVING: usize = 4;
 
 pub async fn consume(mut actor: Actor) {
@@ -39,7 +41,8 @@ fn request(actor: &Actor) -> ConsumeItemsRequest {
     }
 }
 
-/// Takes what comes until a turn, and settles then; false when the stream is over.
+/// Handles the next stream element, or settles deliveries if the actor's turn comes first. Returns false when the
+/// stream should be closed.
 async fn next(
     actor: &mut Actor,
     stream: &mut EventStream<ConsumeItemsRequest>,
@@ -52,7 +55,7 @@ async fn next(
             if !is_turn {
                 return false;
             }
-            // What came of it is recorded; what nobody knows of comes back.
+            // The outcomes are recorded, and items whose call had no effect are redelivered.
             fates.settle(actor, None).await;
             actor.dice.roll(100) >= LEAVING
         }
@@ -60,7 +63,7 @@ async fn next(
     }
 }
 
-/// Takes what a stream told; false when it has ended.
+/// Records the deliveries in one element of the stream. Returns false if the stream has ended.
 fn take(
     actor: &mut Actor,
     told: Option<Result<Update, ClientError>>,
@@ -70,7 +73,7 @@ fn take(
 ) -> bool {
     let Some(Ok(update)) = told else { return false };
     let UpdateKind::Events(batch) = update.kind else { return true };
-    // What cannot be read is never acknowledged, and its queue is not empty in the end.
+    // Undecodable deliveries are never acked, so the checker will find their queue non-empty at the end.
     let Ok(events) = batch.events() else { return false };
     for event in events {
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
