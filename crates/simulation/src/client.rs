@@ -1,4 +1,4 @@
-//! The node of the load: participants with tokens, who reach the cluster through its gateways.
+//! The simulated client node, which runs the workload as several participants through the gateways.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +21,7 @@ use crate::run::Stage;
 use crate::wire;
 
 const PARTICIPANTS: usize = 4;
-/// Above what a shard queues, which is 1,024.
+/// Number of posts in a flood. Exceeds a shard's queue capacity of 1,024.
 const FLOOD_POSTS: u32 = 1_600;
 const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -35,7 +35,7 @@ pub struct Load {
 pub async fn run(load: Load, stage: Arc<Stage>) -> turmoil::Result {
     let history = played(&load, &stage).await;
     *stage.history.lock() = Some(history);
-    // The node stays: what it holds is the driver's to look at.
+    // Keep the node running so that the simulation driver can read its results.
     std::future::pending().await
 }
 
@@ -79,7 +79,7 @@ async fn played(load: &Load, stage: &Stage) -> Result<History> {
     workload.finish().await
 }
 
-/// The load of a run that lets leases end: harm goes on until enough have.
+/// Runs the lease expiry workload. Faults continue until `wanted` leases have expired.
 async fn let_leases_end(clients: Vec<Client>, what: load::Load, wanted: u64, stage: &Stage) -> Result<History> {
     let expiries = Expiries::start(clients, what, wanted).await?;
     *stage.faults.lock() = Some(expiries.faults());

@@ -1,4 +1,4 @@
-//! Clocks of simulated machines: wall clocks that are off, drift and jump; monotonic ones that do not.
+//! Clocks of simulated machines. Wall clocks can be skewed and can jump; monotonic clocks are exact.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use conclave_types::{Clock, Timestamp};
 /// Wall time at which every run begins: 2026-01-01.
 const EPOCH_MS: i64 = 1_767_225_600_000;
 
-/// Simulated time as the driver has it, for what runs between two ticks.
+/// The driver's copy of the simulated time, for code that runs between two ticks.
 #[derive(Debug, Default)]
 pub struct Now(AtomicU64);
 

@@ -1,4 +1,4 @@
-//! A simulated disk: memory that loses what was not synced, behind syncs that take their time.
+//! A simulated in-memory disk. Syncs take simulated time, and unsynced data can be lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// Most batches that a full disk still takes.
+/// Maximum number of write batches that still succeed after the disk becomes full.
 const BATCHES_ON_A_FULL_DISK: usize = 100;
 
 /// One machine's disk. It outlives the processes that use it.
@@ -22,12 +22,12 @@ pub struct Disk {
     pace: watch::Sender<Pace>,
 }
 
-/// Present speed of a disk.
+/// Current speed of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// A sync takes up to so long.
+    /// Maximum duration of a sync.
     pub sync: Duration,
-    /// Nothing is synced until it is not.
+    /// While true, no sync completes.
     pub hangs: bool,
 }
 
@@ -36,18 +36,18 @@ impl Disk {
         Disk { engine: Arc::default(), faults: Arc::default(), dice: Mutex::new(dice), pace: watch::channel(pace).0 }
     }
 
-    /// Returns what is on the disk, for checks from outside the host.
+    /// Returns the disk's contents, for invariant checks from outside the host.
     pub fn engine(&self) -> Arc<dyn Engine> {
         self.engine.clone()
     }
 
-    /// The engine for a process that begins now.
+    /// Returns the storage engine for a newly started host process.
     pub fn engine_of_process(&self) -> Arc<dyn Engine> {
         self.faults.begin_process();
         Arc::new(FaultyEngine { engine: self.engine.clone(), faults: self.faults.clone() })
     }
 
-    /// Fills up soon: a few batches still find space, as in files that a log has already.
+    /// Makes the disk full after a few more batches, which stand for space that the log has preallocated.
     pub fn fill(&self) {
         self.faults.leave_space(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
     }
@@ -56,7 +56,7 @@ impl Disk {
         self.faults.leave_space(usize::MAX);
     }
 
-    /// True once a write of the present process found no space.
+    /// True once a write by the current process has failed because the disk is full.
     pub fn has_refused(&self) -> bool {
         self.faults.has_refused()
     }
@@ -65,7 +65,7 @@ impl Disk {
         self.pace.send_modify(change);
     }
 
-    /// The power is cut: of what was not synced some beginning survives, often nothing.
+    /// Simulates a power cut: a random prefix of the unsynced writes survives, often none.
     pub fn lose_power(&self) {
         let unsynced = self.engine.unsynced_batches();
         let mut dice = self.dice.lock();
@@ -73,12 +73,12 @@ impl Disk {
         self.engine.crash_keeping(kept);
     }
 
-    /// Only the process is killed: the system writes out all that it was given.
+    /// Simulates a process crash: the operating system still writes out all unsynced data.
     pub fn lose_process(&self) {
         self.engine.crash_keeping(usize::MAX);
     }
 
-    /// Runs both halves of a log writer as tasks, which end with their process.
+    /// Spawns the log writer and the log syncer as tasks, which end with the simulated process.
     pub fn drive(self: Arc<Self>, mut writer: LogWriter, mut syncer: LogSyncer) {
         let disk = self.clone();
         tokio::spawn(async move { while disk.goes_on(writer.step().await) {} });
@@ -97,7 +97,7 @@ impl Disk {
         let longest = pace.borrow_and_update().sync;
         let takes = self.dice.lock().time(longest);
         sleep(takes).await;
-        // The sender is this disk, which is still here.
+        // This cannot fail, because `self` owns the channel's sender.
         let _ = pace.wait_for(|pace| !pace.hangs).await;
     }
 
@@ -105,7 +105,7 @@ impl Disk {
         match step {
             Step::Done => true,
             Step::Closed => false,
-            // The process ends because of it.
+            // A full disk is an expected fatal error; the process will be stopped.
             Step::Fatal(_) if self.has_refused() => false,
             Step::Fatal(reason) => panic!("a memory engine failed: {reason}"),
         }

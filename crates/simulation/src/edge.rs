@@ -10,7 +10,7 @@ use crate::clock::MachineClock;
 use crate::machine::Settings;
 use crate::wire;
 
-/// The process of a gateway. It keeps nothing: a crash is the end of what it held.
+/// Runs a gateway process. It is stateless, so nothing survives a crash.
 pub async fn run(settings: Arc<Settings>, clock: MachineClock, seed: u64) -> turmoil::Result {
     let client = MetaClient::over(settings.network.clone(), settings.token.clone());
     let table = TableClient::start_with(settings.hosts.clone(), client);

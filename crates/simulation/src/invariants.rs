@@ -1,6 +1,6 @@
-//! Invariants of the machines themselves, whatever clients see. They are checked again and again while a run goes on.
+//! Internal invariants of the replicas, checked periodically during a run.
 //!
-//! One invariant a file, each with a story that it refuses. What clients were told is judged by `conclave-workload`.
+//! Each file has one invariant and a test that violates it. `conclave-workload` checks the client-visible behaviour.
 
 pub mod applied;
 mod committed;
@@ -16,15 +16,15 @@ use crate::machine::Machine;
 use committed::Committed;
 use progress::Progress;
 
-/// A replica's view of itself, on a machine.
+/// A replica's status, with the machine and process that reported it.
 pub struct Sight<'a> {
     pub machine: &'a str,
-    /// Which process of that machine shows it, by its count.
+    /// Number of the process on that machine, which grows with each restart.
     pub life: u64,
     pub replica: &'a GroupStatus,
 }
 
-/// All invariants, with what each must remember.
+/// The state that the invariant checks keep between calls.
 #[derive(Default)]
 pub struct Invariants {
     progress: Progress,
@@ -32,14 +32,14 @@ pub struct Invariants {
 }
 
 impl Invariants {
-    /// Looks at what every replica says of itself.
+    /// Checks the status of every replica and returns the violations.
     pub fn look(&mut self, machines: &[Arc<Machine>]) -> Vec<String> {
         let mut found = Vec::new();
         for machine in machines {
             for replica in machine.replicas() {
                 let sight = Sight { machine: &machine.name, life: machine.life(), replica: &replica };
                 found.extend(order::check(&sight));
-                // The process of a host whose disk is full ends in a moment.
+                // A fatal error is expected if the disk is full; that process is about to be stopped.
                 let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_refused());
                 found.extend(
                     broken.map(|reason| {
@@ -52,12 +52,12 @@ impl Invariants {
         found
     }
 
-    /// Returns how often a group got another leader than its first one.
+    /// Returns the total number of leader changes in all Raft groups.
     pub fn leader_changes(&self) -> u64 {
         self.progress.leader_changes()
     }
 
-    /// Compares the logs on all disks, as far as they are committed.
+    /// Checks that the committed log entries are the same on all disks.
     pub fn compare_logs(&mut self, machines: &[Arc<Machine>]) -> Result<Vec<String>, EngineError> {
         let mut found = Vec::new();
         for machine in machines {

@@ -1,12 +1,12 @@
-//! The whole cluster in one process under simulated time: real hosts, gateways and clients, with every fault drawn from
-//! one seed, so that whatever a seed finds it finds again.
+//! Deterministic simulation: runs real hosts, gateways and clients in one process under simulated time. All faults
+//! derive from one seed, so every failure is reproducible.
 //!
 //! A run ([`run`]) takes a plan ([`plan`]), builds machines ([`machine`]) with disks ([`disk`]), clocks ([`clock`]) and
-//! wires ([`wire`]), loads them ([`client`]), lets the nemesis ([`nemesis`]) act, and judges what came of it. A sweep
-//! ([`sweep`]) runs many seeds, each in a process of its own, because libraries keep random state by process.
+//! a network ([`wire`]), runs a workload ([`client`]), injects faults ([`nemesis`]), and checks the results. A sweep
+//! ([`sweep`]) runs many seeds, each in a separate process, because libraries keep per-process random state.
 //!
-//! Must not link the C++ store: its threads know nothing of simulated time. Built by `cargo xtask sim` with flags of its
-//! own, which seed the async runtime and send every call for randomness through the interposed one.
+//! This crate must not link RocksDB, whose threads do not follow simulated time. `cargo xtask sim` builds it with
+//! special flags that seed the async runtime and route all randomness through the seeded generator.
 #![expect(clippy::print_stdout, reason = "the commands of this package talk to their terminal")]
 
 mod client;

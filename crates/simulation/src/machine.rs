@@ -1,4 +1,4 @@
-//! One simulated machine: a disk, a clock and a folder that outlive the host process which runs on them.
+//! A simulated machine: a disk, a clock and a data folder that survive restarts of its host process.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ use crate::disk::Disk;
 use crate::trace::Trace;
 use crate::wire;
 
-/// Orders that wait for a host.
+/// Capacity of a host's channel of orders.
 const MAX_ORDERS: usize = 16;
 
-/// An order to a running host.
+/// An instruction from the fault injector to a running host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Give away the leadership of one of the groups that it leads, the n-th of them.
+    /// Transfer leadership of the n-th group that the host leads.
     Transfer(usize),
-    /// Hand everything over and end, as SIGTERM asks for.
+    /// Transfer all leaderships and exit, as on SIGTERM.
     Drain,
 }
 
@@ -44,13 +44,13 @@ pub struct Machine {
     pub disk: Arc<Disk>,
     pub folder: PathBuf,
     pub settings: Arc<Settings>,
-    /// To the host that runs here, if one does.
+    /// Channel to the running host process, if there is one.
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     running: Mutex<Option<Arc<Running>>>,
     lives: AtomicU64,
 }
 
-/// A running process, as checks from outside see it.
+/// Handle to a running host process, for the invariant checks.
 struct Running {
     host: Mutex<Option<Host>>,
 }
@@ -75,9 +75,10 @@ impl Machine {
         })
     }
 
-    /// The process: runs a host until it is told to end. Dropped at any await, as a crash drops it.
+    /// Runs a host process until it is ordered to drain. A crash drops this future at any await point.
     ///
-    /// The nemesis ends the process of a host whose disk is full: it sees that as soon as the host does.
+    /// If the disk is full, the future only waits: the nemesis notices the failure as soon as the host does, and stops
+    /// the process.
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
         self.lives.fetch_add(1, Ordering::Relaxed);
         let (sender, mut orders) = mpsc::channel(MAX_ORDERS);
@@ -105,7 +106,7 @@ impl Machine {
                     let groups = running.host.lock().as_ref().map(Host::groups).unwrap_or_default();
                     let led: Vec<_> = groups.into_iter().filter(is_led).collect();
                     if let Some(group) = led.get(which % led.len().max(1)).cloned() {
-                        // Nobody may be ready to take it; that is an outcome like any other.
+                        // The transfer may fail if no follower is ready, which is acceptable.
                         tokio::spawn(async move { group.transfer_leader().await });
                     }
                 }
@@ -150,15 +151,15 @@ impl Machine {
         Ok(Host::start(options, parts, |writer, syncer| disk.drive(writer, syncer)).await?)
     }
 
-    /// Tells the host that runs here; nothing happens where none does.
+    /// Sends an order to the running host. Does nothing if the host is down.
     pub fn order(&self, order: Order) {
         if let Some(orders) = &*self.orders.lock() {
-            // A host that has just ended, or is busy ending, hears nothing any more.
+            // The send may fail if the host has exited or is shutting down.
             let _ = orders.try_send(order);
         }
     }
 
-    /// The replicas of the host that runs here, as they show themselves.
+    /// Returns the status of each replica of the running host.
     pub fn replicas(&self) -> Vec<GroupStatus> {
         let running = self.running.lock().clone();
         let Some(running) = running else { return Vec::new() };
@@ -166,7 +167,7 @@ impl Machine {
         host.as_ref().map(Host::groups).unwrap_or_default().iter().map(|group| group.status()).collect()
     }
 
-    /// Number of processes that have run here.
+    /// Returns the number of host processes started on this machine so far.
     pub fn life(&self) -> u64 {
         self.lives.load(Ordering::Relaxed)
     }
@@ -176,7 +177,7 @@ impl Machine {
         self.replicas().iter().any(|replica| matches!(replica.leadership, Leadership::Leader { .. }))
     }
 
-    /// The process is gone; what held on to it lets go.
+    /// Drops the handles to a host process that has ended.
     pub fn forget_process(&self) {
         *self.orders.lock() = None;
         *self.running.lock() = None;

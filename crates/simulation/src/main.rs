@@ -1,7 +1,7 @@
-//! Plays one seed.
+//! Runs the simulation for one seed.
 //!
-//! Randomness and clocks of this process are the simulation's: the C library's functions for both are replaced in this
-//! executable, which is why a sweep is another one.
+//! This executable replaces the C library's functions for randomness and time with simulated ones. That is why the
+//! sweep is a separate executable.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::process::ExitCode;
@@ -15,7 +15,7 @@ use conclave_simulation::{run, timeline};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// True if the async runtime takes seeds, which it does only if it is built for it.
+/// True if Tokio was built with `tokio_unstable`, which is needed to seed its runtime.
 const SEEDED: bool = cfg!(tokio_unstable);
 
 fn main() -> ExitCode {
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Plays one seed in this process.
+/// Runs one seed in this process.
 fn one(options: &Options) -> Result<ExitCode> {
     if !SEEDED {
         bail!("built without its flags, so runs would not repeat: use `cargo xtask sim`");
@@ -40,15 +40,15 @@ fn one(options: &Options) -> Result<ExitCode> {
     timeline::start(options.timeline.as_deref(), &options.log, now.clone())?;
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
-    // On a thread of its own, whose random state begins with the run: what was set up before, as a log, makes no
-    // difference to it.
+    // Use a new thread with unused thread-local random state, so that earlier setup such as logging cannot affect the
+    // run.
     let outcome = std::thread::scope(|scope| scope.spawn(|| run::run(&plan, now)).join());
     let Ok(outcome) = outcome else { bail!("the run panicked") };
     if let (Some(path), Some(history)) = (&options.history, &outcome.history) {
         history.save(path)?;
     }
     println!("{}", serde_json::to_string(&outcome)?);
-    // Without tearing anything down: what was left waiting would only be told so.
+    // Exit without teardown, which would only make the remaining tasks report errors.
     std::process::exit(match outcome.finding {
         Finding::Nothing => 0,
         Finding::Violations(_) => 1,

@@ -1,7 +1,7 @@
-//! Injects the faults of a run, drawn from its seed, and heals them again.
+//! Injects a run's faults, chosen from its seed, and heals them again.
 //!
-//! Only one fault of the network is there at a time, because healing a link heals it from all that ails it; those of
-//! processes, disks and clocks come on top. A machine suffers one of its own at a time.
+//! Only one network fault is active at a time, because healing a link removes all its faults. Process, disk and clock
+//! faults can overlap with it, but each machine has at most one of those at a time.
 
 mod kind;
 mod network;
@@ -20,18 +20,18 @@ use crate::plan::Plan;
 pub use kind::Kind;
 use network::{Cut, Wires};
 
-/// Longest time for a host to hand over and end before it is killed.
+/// Time that a host gets for a graceful shutdown before it is killed.
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
-/// Restarts of a storm.
+/// Maximum number of extra crashes in a restart storm.
 const STORM: usize = 4;
-/// Longest times for which a host is up, and down, in between.
+/// Maximum times that a host stays up, and down, during a restart storm.
 const UP_FOR: Duration = Duration::from_millis(900);
 const DOWN_FOR: Duration = Duration::from_millis(700);
-/// Between the end of a host whose disk is full and its next start.
+/// Delay before restarting a host that exited because its disk is full.
 const START_AGAIN_AFTER: Duration = Duration::from_millis(500);
 const TWO_HOURS_MS: i64 = 7_200_000;
 
-/// A fault that is there now.
+/// A currently active fault.
 struct Active {
     kind: Kind,
     ends: Duration,
@@ -40,17 +40,17 @@ struct Active {
 }
 
 enum Harm {
-    /// Hosts that are down, and how often they are still to be taken down again.
+    /// Hosts that are down, and the number of further crashes planned for them.
     Down {
         hosts: Vec<usize>,
         again: usize,
     },
-    /// Between two falls of a storm.
+    /// Hosts that are up between two crashes of a restart storm.
     Up {
         hosts: Vec<usize>,
         again: usize,
     },
-    /// A host that was asked to end.
+    /// A host that was asked to shut down gracefully.
     Draining {
         host: usize,
         down: bool,
@@ -68,7 +68,7 @@ enum Harm {
         host: usize,
         by: i64,
     },
-    /// Nothing to undo.
+    /// A one-off fault that needs no healing.
     Passed,
 }
 
@@ -79,7 +79,7 @@ pub struct Nemesis {
     machines: Vec<Arc<Machine>>,
     gateways: Vec<String>,
     wires: Wires,
-    /// Tells the load to flood a room.
+    /// Asks the workload to flood a room with posts.
     flood: watch::Sender<bool>,
     active: Vec<Active>,
     next: Duration,
@@ -103,7 +103,7 @@ impl Nemesis {
         }
     }
 
-    /// Ends what is over and begins what is due.
+    /// Heals expired faults and injects the next fault if it is due.
     pub fn act(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
         self.follow_up(sim, now, faults);
         if now < self.next {
@@ -119,7 +119,7 @@ impl Nemesis {
         }
     }
 
-    /// Heals everything; hosts that are ending are given the time to.
+    /// Heals all faults. Hosts that are shutting down gracefully get time to finish.
     pub fn heal(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
         for active in &mut self.active {
             match &mut active.harm {
@@ -154,12 +154,12 @@ impl Nemesis {
         self.active = left;
     }
 
-    /// Undoes a fault whose time is over, as far as it can be undone now.
+    /// Advances a fault and heals it if its time is over. Returns true once it is fully healed.
     fn is_over(&mut self, sim: &mut Sim<'_>, active: &mut Active, now: Duration) -> bool {
         if let Harm::Draining { host, down } = &mut active.harm {
             let name = &self.machines[*host].name;
             if !*down && (!sim.is_host_running(name.as_str()) || now > active.ends + DRAIN_WITHIN) {
-                // It has ended, or takes too long; an operator would kill it.
+                // The host has exited, or takes so long that an operator would kill it.
                 sim.crash(name.as_str());
                 self.machines[*host].forget_process();
                 self.machines[*host].disk.lose_process();
@@ -181,7 +181,7 @@ impl Nemesis {
             Harm::FullDisk { host, start_at } => {
                 let (host, is_down) = (*host, start_at.is_some());
                 self.machines[host].disk.free();
-                // Often the process goes too, before it has synced what found space at last.
+                // Often crash the process too, before it has synced the writes that have just succeeded.
                 if is_down || self.dice.roll(2) == 0 {
                     if !is_down {
                         self.take_down(sim, host);
@@ -197,7 +197,7 @@ impl Nemesis {
                     sim.bounce(self.machines[*host].name.as_str());
                 }
                 if again > 0 {
-                    // Up for a moment, often while it is still opening what it has.
+                    // Stay up only briefly, so that the next crash often hits during recovery.
                     active.ends = now + Duration::from_millis(5) + self.dice.time(UP_FOR);
                     active.harm = Harm::Up { hosts, again: again - 1 };
                     return false;
@@ -221,7 +221,7 @@ impl Nemesis {
         true
     }
 
-    /// Ends the process of a host whose disk refused a write, and starts it again after a while.
+    /// Stops a host whose disk rejected a write, and restarts it after a delay.
     fn supervise(&self, sim: &mut Sim<'_>, host: usize, start_at: &mut Option<Duration>, now: Duration) {
         let machine = &self.machines[host];
         if start_at.is_none() && machine.disk.has_refused() {
@@ -240,14 +240,14 @@ impl Nemesis {
         let machine = &self.machines[host];
         machine.forget_process();
         sim.crash(machine.name.as_str());
-        // More often than not the power goes with the process.
+        // Two out of three crashes are power cuts.
         match self.dice.roll(3) {
             0 => machine.disk.lose_process(),
             _ => machine.disk.lose_power(),
         }
     }
 
-    /// Begins a fault; none if it cannot begin now.
+    /// Injects a fault. Returns `None` if this kind cannot be injected now.
     fn inflict(&mut self, sim: &mut Sim<'_>, kind: Kind) -> Option<(Harm, Duration, String)> {
         let (shortest, longest) = kind.lasts();
         let lasts = shortest + self.dice.time(longest - shortest);
@@ -272,7 +272,8 @@ impl Nemesis {
                 Harm::Passed
             }
             Kind::Flood => {
-                // Thousands of operations are dear, and one flood is like another.
+                // At most one flood per run: thousands of operations are expensive, and a second flood tests nothing
+                // new.
                 if self.counts.contains_key(&Kind::Flood) {
                     return None;
                 }
@@ -300,7 +301,7 @@ impl Nemesis {
             }
             Kind::ClockJump => {
                 let host = *self.pick_from(&free)?;
-                // Of all clocks most must be right, and one jump is as far as a machine goes.
+                // Allow only one clock jump at a time, so that most clocks stay correct and jumps do not add up.
                 if self.active.iter().any(|active| matches!(active.harm, Harm::Clock { .. })) {
                     return None;
                 }

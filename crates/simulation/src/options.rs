@@ -1,4 +1,4 @@
-//! The command lines of this package.
+//! Command-line options of the simulation and sweep binaries.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,14 +23,15 @@ seed, unless --seeds says more.
 pub struct Options {
     pub seeds: std::ops::Range<u64>,
     pub seconds: u64,
-    /// Leases that each seed is to let end, instead of the load that does everything.
+    /// If set, each seed runs the lease expiry workload until this many leases have expired, instead of the general
+    /// workload.
     pub expiries: Option<u64>,
     pub hosts: Option<usize>,
     pub minutes: Option<u64>,
     pub jobs: usize,
-    /// Play each seed twice and compare.
+    /// Run each seed twice and check that the runs are identical.
     pub twice: bool,
-    /// Plant bugs and count the seeds until each is caught.
+    /// Inject known bugs and count the seeds needed to catch each.
     pub mutations: bool,
     pub history: Option<PathBuf>,
     pub timeline: Option<PathBuf>,
@@ -39,7 +40,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Reads what follows the command.
+    /// Parses the arguments after the program name.
     pub fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
         let mut options = Options {
             seeds: 0..50,
@@ -101,7 +102,7 @@ impl Options {
     }
 }
 
-/// `FROM..TO`, without TO; or a count, from zero on.
+/// Parses `FROM..TO` (TO excluded), or a number of seeds starting at zero.
 fn seeds(text: &str) -> Result<std::ops::Range<u64>> {
     let (from, to) = text.split_once("..").unwrap_or(("0", text));
     let seeds = from.parse::<u64>()?..to.parse::<u64>()?;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
 
-/// A promise that was seen broken while the run went on.
+/// An invariant violation detected during the run.
 #[derive(Debug)]
 pub struct Violated(pub String);
 
@@ -49,27 +49,27 @@ impl std::fmt::Display for Expired {
 pub enum Finding {
     Nothing,
     Violations(Vec<String>),
-    /// Nothing is wrong, and too little happened to say so.
+    /// No violation was found, but too little happened for the run to count as a pass.
     NotEnoughEvidence(Vec<String>),
-    /// The simulation itself failed: this says nothing about the product, and is no pass.
+    /// The simulation harness failed. This says nothing about Conclave, but does not count as a pass.
     Harness(String),
 }
 
-/// Counts of leases that a run let expire.
+/// Statistics of a lease expiry run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
-    /// Leases that ended, by the attempts that were delivered, and as the queues count them.
+    /// Number of expired leases, derived from the delivered attempt numbers. `counted` is the queues' own count.
     pub leases: u64,
     pub counted: u64,
     /// Number of times that two leases of one item overlapped.
     pub overlaps: u64,
     pub leader_changes: u64,
-    /// Shortest time from the end of a lease to the next delivery of its item, in milliseconds. Below zero a lease ended
-    /// early, as it may by a little when leaders change.
+    /// Shortest time from a lease's expiry to the next delivery of its item, in milliseconds. A negative value means
+    /// that a lease expired early, which is allowed by a small margin when leaders change.
     pub soonest_ms: i64,
 }
 
-/// One line of a sweep's results.
+/// Result of simulating one seed; one line in a sweep's output.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outcome {
     pub seed: u64,
@@ -77,16 +77,16 @@ pub struct Outcome {
     pub finding: Finding,
     pub simulated: Duration,
     pub faults: BTreeMap<String, u64>,
-    /// Operations by kind: acknowledged, refused, unknown.
+    /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
     /// Digest of everything that was sent between nodes.
     pub digest: u64,
     pub writes: u64,
     pub bytes: u64,
-    /// Counts of expired leases, if the run lets them expire.
+    /// Lease statistics, for a lease expiry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired: Option<Expired>,
-    /// In microseconds of real time; set by whoever waited for the run.
+    /// Real duration of the run in microseconds, set by the sweep.
     #[serde(default)]
     pub took_us: u64,
     #[serde(skip)]

@@ -1,4 +1,4 @@
-//! Draws from a seed what a run is made of: the cluster, its machines, its network, its load and the mix of its faults.
+//! Derives a run's configuration from a seed: cluster, machines, network, workload and mix of faults.
 
 use std::time::Duration;
 
@@ -9,23 +9,25 @@ use serde::Serialize;
 use crate::disk::Pace;
 use crate::nemesis::Kind;
 
-/// Host counts, the usual ones more often.
+/// Cluster sizes to choose from; common sizes appear more than once.
 const HOSTS: [usize; 8] = [3, 3, 3, 4, 5, 5, 6, 7];
-/// Between the last fault and the end of the load. Long enough to notice, ping by ping, what the faults have cut.
+/// Time from the last fault to the end of the workload. Long enough for keepalive pings to detect all broken
+/// connections.
 pub const HEAL: Duration = Duration::from_secs(20);
-/// Longest time between two faults, and longest duration, of a run that lets leases expire.
+/// Maximum time between two faults, and maximum duration, of a lease expiry run.
 const FORCING_QUIET: Duration = Duration::from_secs(4);
 const FORCING_LONGEST: Duration = Duration::from_secs(20 * 60);
 const TICKS_MS: [u64; 4] = [1, 2, 2, 5];
 const SHARDS: [u16; 4] = [1, 2, 4, 8];
-/// Kinds of faults of one run: few, so that each run has a character, and what hides behind another fault is found too.
+/// Minimum and maximum number of fault kinds per run. Using only a few makes runs differ, and exposes bugs that another
+/// fault would mask.
 const KINDS: (usize, usize) = (3, 10);
 
-/// Sends of a thousand that have large items, in even seeds: a dozen a run, since their bytes cost real time. The seeds of
-/// `tests/finds.rs` are odd, so their runs stay as they were when something was found.
+/// Sends per thousand that have large items, for even seeds only. That is about a dozen per run, because large items
+/// cost real time. The seeds in `tests/finds.rs` are odd, so they still reproduce their original runs.
 const LARGE_SENDS: usize = 15;
 
-/// Everything that is the same from the beginning of a run to its end.
+/// The fixed configuration of one run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Plan {
     pub seed: u64,
@@ -33,37 +35,39 @@ pub struct Plan {
     pub gateways: usize,
     pub shards: u16,
     pub rooms: usize,
-    /// Smallest step of simulated time: what is sent arrives at the beginning of a tick.
+    /// Smallest step of simulated time. Messages are delivered at the start of a tick.
     pub tick: Duration,
-    /// Between two turns of one actor.
+    /// Interval between two actions of a workload actor.
     pub pace: Duration,
-    /// Sends of a thousand that have large items.
+    /// Sends per thousand that have large items.
     pub large_sends: usize,
-    /// Shortest and longest way of a message.
+    /// Minimum and maximum network latency of a message.
     pub latency: (Duration, Duration),
-    /// Longest sync of an unharmed disk.
+    /// Maximum sync duration of a healthy disk.
     pub sync: Duration,
     /// Error of each host's wall clock, in milliseconds.
     pub clock_offsets: Vec<i64>,
     pub kinds: Vec<Kind>,
-    /// Between the beginnings of two faults, at most.
+    /// Maximum time between the starts of two faults.
     pub quiet: Duration,
-    /// Leases that are to end, instead of a load that does everything.
+    /// If set, run the lease expiry workload until this many leases have expired, instead of the general workload.
     pub expiries: Option<u64>,
-    /// From the first write to the last fault; at most, if leases are to end.
+    /// Duration of the fault phase, which starts at the first write. For a lease expiry run this is an upper limit.
     pub harm: Duration,
-    /// From the last fault to the end of the load.
+    /// Time from the last fault to the end of the workload.
     pub heal: Duration,
     #[serde(skip)]
     pub raft: RaftOptions,
 }
 
 impl Plan {
-    /// `lasts`: simulated time of the load, faults and healing together. `hosts`: instead of what the seed says.
+    /// Derives a plan from `seed`. `lasts` is the total simulated time of the fault and healing phases. `hosts`
+    /// overrides the seed's cluster size.
     pub fn new(seed: u64, lasts: Duration, hosts: Option<usize>) -> Plan {
         let mut dice = Dice::new(seed ^ 0x5eed_0001);
         let hosts = hosts.unwrap_or(*dice.pick(&HOSTS));
-        // Full disks are not drawn with the others: that would change what every seed plays.
+        // Full disks are chosen separately, because adding them to the shuffle would change the run of every existing
+        // seed.
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind != Kind::DiskFull).collect();
         dice.shuffle(&mut kinds);
         kinds.truncate(KINDS.0 + dice.roll(KINDS.1 - KINDS.0 + 1));
@@ -90,7 +94,7 @@ impl Plan {
         }
     }
 
-    /// A run that lets so many leases end while one leader after the other is killed.
+    /// Returns a plan that lets `expiries` leases expire while leaders are killed repeatedly.
     pub fn forcing(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
         Plan {
             expiries: Some(expiries),
@@ -106,8 +110,8 @@ impl Plan {
     }
 }
 
-/// Timings between those of tests and those of the product, and thresholds so low that logs are compacted and followers
-/// need snapshots all the time, in some runs never.
+/// Picks Raft options. Timings range between those of tests and of production. Thresholds are mostly so low that logs
+/// are purged and followers need snapshots constantly; in some runs that never happens.
 fn raft(dice: &mut Dice) -> RaftOptions {
     let heartbeat = 50 + dice.roll(150) as u64;
     let election = heartbeat * 3 + dice.roll(300) as u64;

@@ -1,9 +1,9 @@
-//! One run: a cluster is born, loaded, harmed, healed, read back and judged, all in simulated time.
+//! One simulation run: starts a cluster and a workload, injects and heals faults, reads the data back and checks it.
 //!
 //! ```text
-//! born ──first writes──► harm: the nemesis acts ──► heal: nothing is wrong, progress is demanded ──► read back ──► judge
+//! start ──first writes──► inject faults ──► heal: no faults, progress is required ──► read back ──► check
 //! ```
-//! Between any two ticks the machines are looked at from outside ([`crate::invariants`]).
+//! The replicas' internal invariants ([`crate::invariants`]) are checked periodically between ticks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,34 +29,34 @@ use crate::plan::{HEAL, Plan};
 use crate::trace::Trace;
 use crate::{client, edge, wire};
 
-/// Longest time until a new cluster serves the load's first writes.
+/// Time limit for a new cluster to serve the workload's first writes.
 const BORN_WITHIN: Duration = Duration::from_secs(60);
 /// Longest time for reading everything back once all faults are healed.
 const READ_WITHIN: Duration = Duration::from_secs(240);
 /// Longest time until all replicas have applied the last write.
 const SETTLES_WITHIN: Duration = Duration::from_secs(15);
-/// Fewer changes of leaders than this prove nothing of leases under them.
+/// Minimum number of leader changes for a lease expiry run to count as evidence.
 const FEWEST_LEADER_CHANGES: u64 = 5;
-/// Between two looks at the machines, and between two comparisons of their logs, in ticks.
+/// Intervals in ticks between replica status checks, and between log comparisons.
 const LOOK_EVERY: u64 = 25;
 const COMPARE_EVERY: u64 = 500;
 const CLUSTER_TOKEN: &str = "a-cluster-token-for-simulations";
-/// One connection's segments that nobody has read yet.
+/// Maximum number of unread TCP segments per connection.
 const TCP_SEGMENTS: usize = 65_536;
 
-/// State that the load's node and the driver share.
+/// State shared between the workload's node and the simulation driver.
 pub struct Stage {
-    /// Recorder of faults, once the load runs.
+    /// Records faults in the history. Set once the workload is running.
     pub faults: Mutex<Option<Faults>>,
-    /// Asks the load for a flood.
+    /// Asks the workload to flood a room with posts.
     pub flood: watch::Sender<bool>,
-    /// Ends the load.
+    /// Stops the workload.
     pub stop: watch::Sender<bool>,
-    /// Set once the faults have had the wanted effect. Without it they go on for the planned time.
+    /// Set by the workload to end the fault phase early. Otherwise faults continue for the planned time.
     pub harmed_enough: AtomicBool,
-    /// Leases that ended, by deliveries and as the queues count them.
+    /// Number of expired leases: as derived from deliveries, and as counted by the queues.
     pub expired: Mutex<Option<(u64, u64)>>,
-    /// History of the load, or why there is none.
+    /// The workload's history, or the error that prevented it.
     pub history: Mutex<Option<Result<History>>>,
 }
 
@@ -110,8 +110,8 @@ impl World {
             network: wire::network(trace.clone()),
             trace: trace.clone(),
         });
-        // Under the simulated clock all processes try the same names. After three that are taken, tempfile draws from the
-        // seeded random numbers, and the run would depend on what else runs on the machine.
+        // Include the process id: under the simulated clock all processes try the same temporary names. After three
+        // collisions tempfile draws from the seeded generator, which would make the run depend on other processes.
         let prefix = format!("conclave-simulation-{:010}-", std::process::id());
         let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(fast_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
@@ -156,7 +156,7 @@ impl World {
         })
     }
 
-    /// Plays all phases and judges what came of them.
+    /// Runs all phases and checks the results.
     fn play(&mut self, plan: &Plan) -> Result<Finding> {
         let Some(faults) = self.until(BORN_WITHIN, |world| world.stage.faults.lock().clone())? else {
             return Ok(Finding::Violations(vec!["the cluster was not born, and nothing was wrong".into()]));
@@ -196,7 +196,7 @@ impl World {
         Ok(self.judged(plan, history, found))
     }
 
-    /// Waits until all replicas of each group have applied the same, and compares what they hold.
+    /// Waits until the replicas of each group reach the same applied index, then compares their states.
     fn compare_states(&mut self) -> Result<Vec<String>> {
         let mut states = applied::states(&self.machines)?;
         let end = self.sim.elapsed() + SETTLES_WITHIN;
@@ -247,7 +247,7 @@ impl World {
     }
 
     fn judged_in_all(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
-        // Far below what a run does, and above what one does that hardly ran.
+        // These minimums are far below a normal run's counts, but above those of a run that barely made progress.
         let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
         let verdict = judge(&history, &demand);
         let missing = match &verdict {
@@ -262,7 +262,7 @@ impl World {
         finding(found, missing)
     }
 
-    /// Goes on until there is something; none when the time is over.
+    /// Advances the simulation until `look` returns a value. Returns `None` on timeout.
     fn until<T>(&mut self, within: Duration, mut look: impl FnMut(&mut World) -> Option<T>) -> Result<Option<T>> {
         let end = self.sim.elapsed() + within;
         while self.sim.elapsed() < end {
@@ -313,7 +313,7 @@ fn finding(found: Vec<String>, missing: Vec<String>) -> Finding {
     }
 }
 
-/// Rooms that took no write for long although nothing was wrong.
+/// Returns a violation for each room that acknowledged no write within `HEAL` after all faults were healed.
 fn stalled(history: &History, healed: u64) -> Vec<String> {
     let serves = |room: usize| {
         let mut writes =
@@ -326,7 +326,7 @@ fn stalled(history: &History, healed: u64) -> Vec<String> {
     rooms.map(|room| format!("room {room}: no write was acknowledged within {HEAL:?} after all was healed")).collect()
 }
 
-/// Returns a folder in memory if there is one: identity files are synced, and real disks are not what is tested.
+/// Returns a tmpfs folder if there is one, because hosts fsync their identity files and real disks are not under test.
 fn fast_folder() -> std::path::PathBuf {
     let shared = std::path::PathBuf::from("/dev/shm");
     if shared.is_dir() { shared } else { std::env::temp_dir() }

@@ -1,4 +1,4 @@
-//! Many seeds, each in a process of its own, and what they came to together.
+//! Runs many seeds, each in a separate process, and summarises the results.
 
 mod child;
 mod ledger;
@@ -17,10 +17,10 @@ use crate::outcome::{Finding, Outcome};
 pub use mutations::run as mutations;
 use summary::Summary;
 
-/// Seeds that are told of in full; after so many bad ones a sweep stops.
+/// A sweep stops after this many failed seeds. Each of them is reported in detail.
 const MOST_FAILURES: usize = 20;
 
-/// Plays the seeds of the command line, as many as its time allows, and sums up.
+/// Runs the requested seeds until they are done or time runs out, and prints a summary.
 pub fn run(options: &Options) -> Result<ExitCode> {
     let began = Instant::now();
     let outcomes = sweep(options);
@@ -35,13 +35,13 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     if let Some(ledger) = &options.ledger {
         ledger::add(ledger, options, &summary)?;
     }
-    // What tests are counted by.
+    // Imitate the result line of `cargo test`, so that seeds are counted as tests.
     let (passed, failed) = (summary.passed(), summary.failed());
     println!("test result: {}. {passed} passed; {failed} failed; 0 ignored", if failed == 0 { "ok" } else { "FAILED" });
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// In the order of the seeds.
+/// Runs the seeds in parallel and returns their outcomes, sorted by seed.
 fn sweep(options: &Options) -> Vec<Outcome> {
     let deadline = options.minutes.map(|minutes| Instant::now() + Duration::from_secs(minutes * 60));
     let (next, stop) = (AtomicU64::new(options.seeds.start), AtomicBool::new(false));
@@ -71,7 +71,7 @@ fn sweep(options: &Options) -> Vec<Outcome> {
     outcomes
 }
 
-/// One seed in one line.
+/// Formats the outcome of one seed as one line.
 fn line(outcome: &Outcome) -> String {
     let what = match &outcome.finding {
         Finding::Nothing => "ok".to_owned(),
@@ -91,7 +91,7 @@ fn line(outcome: &Outcome) -> String {
     )
 }
 
-/// Prints what a bad seed found, how to play it again, and where its timeline is.
+/// Prints a failed seed's findings, the command that replays it, and the path of its timeline.
 fn explain(options: &Options, outcome: &Outcome) -> Result<()> {
     let (kind, found) = match &outcome.finding {
         Finding::Nothing => return Ok(()),

@@ -1,4 +1,4 @@
-//! The log of a run with simulated times and the node that speaks, for people who look for what a seed found.
+//! Writes a run's log with the simulated time and node name on each line, for debugging a failed seed.
 
 use std::fmt;
 use std::fs::File;
@@ -16,7 +16,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::clock::Now;
 
-/// Writes the log of this process to a file, or drops it.
+/// Sends this process's log to the file at `path`. Without a path, the log is discarded.
 pub fn start(path: Option<&Path>, filter: &str, now: Arc<Now>) -> Result<()> {
     let Some(path) = path else { return Ok(()) };
     let file = File::create(path).with_context(|| format!("timeline {}", path.display()))?;
@@ -30,7 +30,7 @@ struct Lines {
     now: Arc<Now>,
 }
 
-/// The node that a span of turmoil stands for.
+/// Name of the node that a turmoil span belongs to.
 struct Node(String);
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Lines {
@@ -54,13 +54,13 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Lines {
         let seconds = self.now.elapsed().as_secs_f64();
         let Ok(mut file) = self.file.lock() else { return };
         let (level, target) = (event.metadata().level(), event.metadata().target());
-        // A timeline that cannot be written is no reason to end the run.
+        // Ignore write errors, which should not end the run.
         let _ =
             writeln!(file, "{seconds:10.4} {node:<10} {level:<5} {target}: {}", words.text).and_then(|()| file.flush());
     }
 }
 
-/// The fields of an event on one line.
+/// Formats the fields of a tracing event as one line.
 #[derive(Default)]
 struct Words {
     text: String,

@@ -1,9 +1,9 @@
-//! Digest of all that nodes send during a run: two runs of a seed must agree on it.
+//! Computes a digest of all network traffic in a run. Two runs of the same seed must have the same digest.
 
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Bytes written on every connection, and when.
+/// Running hash of the bytes written on all connections, and of their times.
 #[derive(Default)]
 pub struct Trace(Mutex<Seen>);
 
@@ -20,7 +20,7 @@ impl Default for Seen {
 }
 
 impl Trace {
-    /// Notes bytes that a node sends now.
+    /// Records bytes that a node sends at the current simulated time.
     pub fn note(&self, bytes: &[u8]) {
         let now = turmoil::sim_elapsed().unwrap_or_default();
         let mut seen = self.0.lock();
@@ -30,7 +30,7 @@ impl Trace {
         seen.bytes += bytes.len() as u64;
     }
 
-    /// Returns the digest of all that was noted.
+    /// Returns the digest of all recorded traffic.
     pub fn digest(&self) -> u64 {
         self.0.lock().hash.digest()
     }

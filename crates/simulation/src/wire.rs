@@ -1,4 +1,4 @@
-//! The simulated network: what hosts, gateways and clients dial and accept, and the trace of what passes.
+//! The simulated network: connects hosts, gateways and clients, and records their traffic in the trace.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use crate::trace::Trace;
 
-/// Every node listens here, each at an address of its own.
+/// Port on which every node listens, each at its own address.
 pub const PORT: u16 = 7_400;
 
 /// `host:port` of a node.
@@ -24,7 +24,7 @@ struct Simulated {
     trace: Arc<Trace>,
 }
 
-/// The network of one run.
+/// Creates the simulated network of one run.
 pub fn network(trace: Arc<Trace>) -> Network {
     Network::Other(Arc::new(Simulated { trace }))
 }
@@ -41,7 +41,7 @@ impl Dial for Simulated {
     }
 }
 
-/// Listens on the node that runs this.
+/// Listens for connections on the calling simulated node.
 pub async fn listen(trace: Arc<Trace>) -> io::Result<Incoming> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
     let accepted = stream::unfold((listener, trace), |(listener, trace)| async move {
@@ -55,7 +55,7 @@ pub async fn listen(trace: Arc<Trace>) -> io::Result<Incoming> {
     Ok(Incoming::Other(accepted.boxed()))
 }
 
-/// A connection whose every write is in the trace: runs that differ anywhere differ here soon.
+/// A connection that records every write in the trace, so that any nondeterminism soon changes the digest.
 struct Traced {
     stream: TcpStream,
     trace: Arc<Trace>,

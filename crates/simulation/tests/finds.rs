@@ -1,11 +1,11 @@
-//! Plays the seeds with which the simulation found mistakes, so that they are noticed if they come back.
+//! Regression tests that rerun the seeds with which the simulation found bugs.
 //!
-//! A seed is only as good as the plan that it draws: where drawing changes, a find may need another seed. Each was seen to
-//! fail with the mistake put back; `tests/reports/simulation.md` tells the stories.
+//! If the way plans are derived from seeds changes, a test may need a new seed. Each test was seen to fail with its bug
+//! reintroduced; `tests/reports/simulation.md` describes the bugs.
 
 use std::process::Command;
 
-/// Plays a seed; what it finds is in the panic.
+/// Runs a seed and panics with its findings, if there are any.
 fn plays(seed: u64) {
     let seed = seed.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).output();
@@ -15,21 +15,21 @@ fn plays(seed: u64) {
     assert!(said.contains("\"finding\":\"nothing\""), "seed {seed}: {said}");
 }
 
-/// A session that the cluster refused for good told its owner of a refusal where an earlier host had taken the frame;
-/// and the host that refused it had heard nobody, so it took its own wall clock, two hours off, for the time.
+/// Covers two bugs. A permanently rejected session reported a frame as rejected although an earlier host had accepted
+/// it. The rejecting host had heard from no other host, so it trusted its own wall clock, which was two hours off.
 #[test]
 fn a_session_that_is_refused_leaves_what_was_sent_unknown() {
     plays(15);
 }
 
-/// A condition that was read before a room was deleted held for the next room of its name.
+/// Covers a bug in which an etag of a deleted room matched a new room with the same name.
 #[test]
 fn an_etag_is_of_one_room() {
     plays(1);
 }
 
-/// Two hosts were up, and the one whose clock was two hours behind passed for the right one. It led on from seconds before,
-/// and under its successor a lease ended early.
+/// Covers a bug with only two hosts up, in which a clock that was two hours slow was taken as correct. That host led
+/// with a time several seconds in the past, and a lease expired early under the next leader.
 #[test]
 fn a_clock_hours_behind_is_not_the_time() {
     plays(1793);

@@ -1,4 +1,4 @@
-//! Plays many seeds, each in a process of its own.
+//! Runs the simulation for many seeds, each in a separate process.
 
 use std::process::ExitCode;
 

@@ -1,6 +1,7 @@
-//! I4: replicas that have applied the same entries hold the same state, byte for byte.
+//! Invariant I4: replicas that have applied the same entries hold the same state, byte for byte.
 //!
-//! Compacted documents are left out, since each replica writes them by itself: clients that read them compare their content.
+//! Compacted documents are excluded, because each replica writes them independently. The workload's clients compare
+//! their content instead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +13,10 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::machine::Machine;
 
-/// Index of the class in a group's key, behind the number of the group.
+/// Offset of the class byte in a state key, after the group number.
 const CLASS_AT: usize = 2;
 
-/// Replicas of one group in the end: what each has applied, and the digest of its state.
+/// Final state of one group's replicas, by machine: the applied index and a digest of the state.
 type Replicas = BTreeMap<String, (Option<u64>, u64)>;
 
 /// Returns the replicas of each group on all machines.
@@ -43,7 +44,7 @@ fn digest(engine: &dyn Engine, group: GroupId) -> Result<u64, EngineError> {
     Ok(digest.digest())
 }
 
-/// Groups whose replicas have not all applied the same entries.
+/// Returns a violation for each group whose replicas have different applied indexes.
 pub fn behind(groups: &BTreeMap<u16, Replicas>) -> Vec<String> {
     let differ = |replicas: &Replicas| {
         let mut applied = replicas.values().map(|(applied, _)| applied);
@@ -54,7 +55,7 @@ pub fn behind(groups: &BTreeMap<u16, Replicas>) -> Vec<String> {
     behind.map(|(group, replicas)| format!("group {group}: replicas have applied {:?}", named(replicas))).collect()
 }
 
-/// Groups of which two replicas have applied the same and hold something else.
+/// Returns a violation for each replica whose state differs from another's at the same applied index.
 pub fn differing(groups: &BTreeMap<u16, Replicas>) -> Vec<String> {
     let mut found = Vec::new();
     for (group, replicas) in groups {

@@ -1,4 +1,4 @@
-//! I2 and I3: a committed entry is the same on all machines, for ever.
+//! Invariants I2 and I3: a committed entry is the same on all machines and never changes.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,22 @@ use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(Default)]
 pub struct Committed {
-    /// Entries that some replica has applied, by group and index: the digest, and the machine that had it first.
+    /// Entries that any replica has applied, by group and index: the digest, and the machine where it was first seen.
     entries: BTreeMap<(u32, u64), (u64, String)>,
-    /// Up to where a machine's log was compared.
+    /// Next log index to compare, by machine and group.
     compared: BTreeMap<(String, u32), u64>,
 }
 
 impl Committed {
-    /// Compares what a machine's log has committed since the last time.
+    /// Compares the entries that a replica has applied since the last check with those seen on other machines.
     pub fn check(
         &mut self,
         machine: &str,
         engine: &dyn Engine,
         replica: &GroupStatus,
     ) -> Result<Vec<String>, EngineError> {
-        // What is applied was committed and is written here; what is only committed may still be on its way to the disk.
+        // Check only applied entries: they are committed and on this disk, while merely committed ones may not be
+        // written yet.
         let Some(applied) = replica.applied else { return Ok(Vec::new()) };
         let group = u32::from(replica.group.0);
         let from = self.compared.get(&(machine.to_owned(), group)).copied().unwrap_or_default();

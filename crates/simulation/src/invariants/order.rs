@@ -1,11 +1,11 @@
-//! I5: what is purged was applied, and what was applied is in the log.
+//! Invariant I5: on every replica, purged index <= applied index <= last log index.
 
 use super::Sight;
 
 pub fn check(sight: &Sight<'_>) -> Option<String> {
     let replica = sight.replica;
     let (purged, applied, last) = (replica.purged, replica.applied, replica.last);
-    // A committed index is learnt anew after a start; what was applied then may be ahead of it.
+    // The commit index is not checked: it is relearned after a restart, so the applied index may be ahead of it.
     let kept = purged <= applied && applied <= last;
     (!kept).then(|| {
         format!(

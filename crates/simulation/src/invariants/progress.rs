@@ -1,7 +1,8 @@
-//! I1 and I6: a leadership belongs to one process, and terms, commits and applied state of a process never go back.
+//! Invariants I1 and I6: only one process leads in a given leader term, and a process's term, commit index and applied
+//! index never decrease.
 //!
-//! Across a crash they may go back: what was not synced was promised to nobody. A leader that restarts does not lead on:
-//! what it had in memory of its leadership, its leases and barriers, is gone.
+//! They may decrease across a crash, because unsynced data was never acknowledged. A restarted leader must not resume
+//! its leadership, because its in-memory leases and barriers are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +22,12 @@ struct Seen {
 #[derive(Default)]
 pub struct Progress {
     seen: BTreeMap<(String, u32), Seen>,
-    /// The process of each leadership that was ever shown: its machine, and which life of it.
+    /// The process (machine and restart count) that was seen leading in each group and leader term.
     leaders: BTreeMap<(u32, LeaderTerm), (String, u64)>,
 }
 
 impl Progress {
-    /// Leaderships that were shown, but for the first of each group.
+    /// Returns the number of leader terms seen, not counting the first of each group.
     pub fn leader_changes(&self) -> u64 {
         let groups: BTreeSet<u32> = self.leaders.keys().map(|(group, _)| *group).collect();
         (self.leaders.len() - groups.len()) as u64

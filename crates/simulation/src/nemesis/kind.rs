@@ -9,43 +9,43 @@ use crate::disk::Pace;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// One host is gone at once, mostly with the power of its machine.
+    /// One host crashes, usually with a power cut.
     Crash,
-    /// One that leads something.
+    /// A host that leads at least one group crashes.
     CrashLeader,
     CrashMajority,
     CrashAll,
-    /// One host that comes up and goes down several times.
+    /// One host crashes and restarts several times in quick succession.
     Storm,
-    /// One host ends in order and comes back.
+    /// One host shuts down gracefully and restarts.
     Restart,
-    /// A leadership is handed over.
+    /// A leader transfers its leadership.
     Transfer,
     GatewayCrash,
-    /// One host does not reach the other hosts, nor they it.
+    /// One host is partitioned from the other hosts in both directions.
     Isolate,
-    /// One host reaches the others, or they it, not both.
+    /// One host is partitioned from the other hosts in one direction only.
     OneWay,
     /// Each host reaches its two neighbours only.
     Ring,
-    /// Two halves.
+    /// The hosts are partitioned into two groups.
     Split,
-    /// Some of what is sent between hosts never arrives.
+    /// Some messages between hosts are lost.
     Loss,
-    /// Messages between hosts take long.
+    /// Messages between hosts are delayed.
     Delay,
-    /// Nothing leaves or reaches a host for a while, then everything at once, as after a pause of its process.
+    /// All traffic of one host is delayed and then released at once, as after a process pause.
     Hang,
-    /// A gateway does not reach one host.
+    /// A gateway is partitioned from one host.
     GatewayCut,
     SlowDisk,
-    /// Nothing is synced for a while.
+    /// One disk completes no syncs for a while.
     DiskHang,
-    /// A disk has no space for a while. Its host ends, and is started again and again until there is some.
+    /// A disk is full for a while. Its host exits and is restarted repeatedly until there is space.
     DiskFull,
-    /// A wall clock is two hours off, and right again.
+    /// One wall clock jumps by two hours, and later jumps back.
     ClockJump,
-    /// More is asked for at once than a shard queues.
+    /// Clients send more requests at once than a shard can queue.
     Flood,
 }
 
@@ -100,7 +100,7 @@ impl Kind {
         }
     }
 
-    /// Shortest and longest.
+    /// Returns the minimum and maximum duration of this kind of fault.
     pub fn lasts(self) -> (Duration, Duration) {
         let (shortest, longest) = match self {
             Kind::Crash | Kind::CrashLeader | Kind::Restart => (50, 8_000),
@@ -117,7 +117,7 @@ impl Kind {
         (Duration::from_millis(shortest), Duration::from_millis(longest))
     }
 
-    /// A disk under this fault.
+    /// Returns the disk speed while this fault is active.
     pub fn harmed(self, pace: Pace) -> Pace {
         match self {
             Kind::SlowDisk => Pace { sync: pace.sync * 40, ..pace },
@@ -126,7 +126,7 @@ impl Kind {
         }
     }
 
-    /// The same disk when the fault is over.
+    /// Returns the disk speed after this fault is healed.
     pub fn healed(self, pace: Pace) -> Pace {
         match self {
             Kind::SlowDisk => Pace { sync: pace.sync / 40, ..pace },

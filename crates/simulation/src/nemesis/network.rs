@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::Kind;
 
-/// Chance that a message gets lost, by thousands; a lost one ends its connection.
+/// Maximum probability of message loss, per thousand. A lost message breaks its connection.
 const LOSS_PER_MILLE: usize = 8;
 const SHORTEST_DELAY: Duration = Duration::from_millis(20);
 const LONGEST_DELAY: Duration = Duration::from_millis(600);
@@ -23,7 +23,7 @@ pub struct Wires {
 /// An active fault of the network.
 pub struct Cut {
     what: What,
-    /// From, to.
+    /// The affected links, as (from, to).
     pairs: Vec<(String, String)>,
 }
 
@@ -63,7 +63,7 @@ impl Wires {
                 let place = |host: usize| order.iter().position(|placed| *placed == host).unwrap_or_default();
                 let far = |from: usize, to: usize| {
                     let apart = place(from).abs_diff(place(to));
-                    // Of three hosts in a ring all are neighbours: then it is a line.
+                    // In a ring of three all hosts are neighbours, so use a line instead.
                     apart > 1 && (hosts.len() == 3 || apart < hosts.len() - 1)
                 };
                 Cut { what: What::BothWays, pairs: pairs(&far) }

@@ -1,4 +1,4 @@
-//! Plays one seed in a process of its own, and reads what it says.
+//! Runs one seed in a child process and parses its result.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -10,12 +10,12 @@ use anyhow::{Context, Result};
 use crate::options::Options;
 use crate::outcome::{Finding, Outcome};
 
-/// A run that takes longer stands still: nothing waits in simulated time.
+/// Real-time limit for a run. A run that exceeds it is hung, because waits in simulated time take no real time.
 const LONGEST: Duration = Duration::from_secs(600);
-/// Characters that are kept of the end of a process's output.
+/// Number of characters kept from the end of a process's stderr.
 const LAST_WORDS: usize = 2_000;
 
-/// Plays a seed.
+/// Runs one seed in a child process.
 pub fn play(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Outcome {
     let began = Instant::now();
     let mut outcome = played(options, seed, environment).unwrap_or_else(|error| {
@@ -26,7 +26,7 @@ pub fn play(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Outco
     outcome
 }
 
-/// Plays a seed twice: both must send the same bytes at the same times.
+/// Runs a seed twice and checks that both runs send the same bytes at the same times.
 pub fn play_twice(options: &Options, seed: u64) -> Outcome {
     let first = play(options, seed, &[]);
     let second = play(options, seed, &[]);
@@ -37,7 +37,7 @@ pub fn play_twice(options: &Options, seed: u64) -> Outcome {
     first
 }
 
-/// Plays a seed once more and keeps its timeline and history; returns where.
+/// Reruns a seed and saves its timeline and history. Returns the path of the timeline.
 pub fn timeline(options: &Options, seed: u64) -> Result<PathBuf> {
     let folder = std::env::temp_dir().join("conclave-simulation");
     std::fs::create_dir_all(&folder).with_context(|| format!("folder {}", folder.display()))?;
@@ -65,7 +65,7 @@ fn played(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Result<
     command.envs(environment.iter().copied());
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let (mut stdout, mut stderr) = (child.stdout.take().context("piped")?, child.stderr.take().context("piped")?);
-    // Both at once: a process that talks much into one would wait for ever for somebody to read it.
+    // Read stdout and stderr concurrently, because the child would block if either pipe filled up.
     let (said, complained, ended) = std::thread::scope(|scope| {
         let complaints = scope.spawn(move || {
             let mut text = String::new();
@@ -97,7 +97,7 @@ fn played(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Result<
     };
     match serde_json::from_str(said.trim()) {
         Ok(outcome) => Ok(outcome),
-        // It panicked: the product or the harness, and both must not.
+        // No result means a panic, in Conclave or in the harness. Either counts as a violation.
         Err(_) => {
             let finding = Finding::Violations(vec![format!("the process ended ({status}): {last_words}")]);
             Ok(Outcome { finding, ..Outcome::new(&options.plan(seed)) })

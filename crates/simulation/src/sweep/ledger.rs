@@ -1,4 +1,4 @@
-//! The ledger: one line for every sweep that was worth keeping, newest last.
+//! Appends a sweep's summary as one line to the ledger, a Markdown table of past sweeps.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use super::summary::Summary;
 use crate::options::Options;
 
-/// Variable that holds the date and the commit of a line. `cargo xtask sim` sets it.
+/// Environment variable with the date and commit for the ledger line. `cargo xtask sim` sets it.
 const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 
 const HEAD: &str = "\

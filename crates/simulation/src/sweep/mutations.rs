@@ -1,4 +1,4 @@
-//! The mutation check: how many seeds it takes until a planted bug is caught.
+//! Mutation testing: measures how many seeds the simulation needs to catch each injected bug.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,17 +10,16 @@ use super::child;
 use crate::options::Options;
 use crate::outcome::Finding;
 
-/// The bug that needs a real wire: a byte that changes on its way does not happen on a simulated one. It is for the suites
-/// of real processes.
+/// This bug is skipped, because the simulated network never corrupts bytes. The suites with real processes cover it.
 const NOT_HERE: Bug = Bug::SkipSnapshotChecksum;
-/// Searches for each bug, each from another seed on; their mean is what counts.
+/// Number of searches per bug, each starting at a different seed. Their mean decides the result.
 const SEARCHES: u64 = 4;
 const APART: u64 = 1_000;
-/// Seeds after which a search is given up, and the mean that is still good enough.
+/// Maximum seeds per search, and the highest acceptable mean.
 const MOST_SEEDS: u64 = 100;
 const GOOD_MEAN: f64 = 50.0;
 
-/// Plants each bug and searches for it.
+/// Injects each bug in turn and searches for a seed that catches it.
 pub fn run(options: &Options) -> Result<ExitCode> {
     ensure!(cfg!(feature = "inject"), "built without planted bugs: build it with `cargo xtask sim`");
     println!("| bug | seeds until caught | mean | found as |\n|---|---|---|---|");
@@ -38,7 +37,7 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     Ok(if caught == bugs.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// For each search how many seeds it took, and what gave the bug away.
+/// Returns, for each search, the number of seeds it took and the violation that exposed the bug.
 fn search(options: &Options, bug: Bug) -> Vec<(u64, String)> {
     let next = AtomicU64::new(0);
     let work = || {

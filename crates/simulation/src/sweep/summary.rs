@@ -1,4 +1,4 @@
-//! Sums up many runs, and checks that they are enough to prove something.
+//! Summarises many runs and checks that they covered enough faults and operations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,12 +10,12 @@ use conclave_workload::history::ErrandCall;
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
-/// From so many seeds on each kind of fault must have come; fewer may miss one by chance.
+/// A sweep with at least this many seeds must cover every fault kind. A smaller one may miss a kind by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Operations of the load besides errands and besides those that each run must make.
+/// Workload operations that are in neither `ErrandCall::KINDS` nor the set that each run must perform.
 const OPERATIONS: [&str; 3] = ["get queue", "list queues", "list documents"];
 
-/// Every operation that must have been acknowledged somewhere.
+/// Returns the operations that must be acknowledged at least once in a sweep.
 fn operations() -> impl Iterator<Item = &'static str> {
     OPERATIONS.into_iter().chain(ErrandCall::KINDS)
 }
@@ -31,13 +31,13 @@ pub struct Summary {
     pub simulated: Duration,
     pub took: Duration,
     pub faults: BTreeMap<String, u64>,
-    /// Acknowledged, refused, unknown.
+    /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
-    /// By hosts: runs, simulated and real seconds.
+    /// Per cluster size: number of runs, simulated seconds and real seconds.
     pub speeds: BTreeMap<usize, (usize, f64, f64)>,
-    /// Counts of expired leases, from runs that let them expire.
+    /// Combined statistics of the lease expiry runs.
     pub expired: Option<Expired>,
-    /// Faults and operations that should have come with some seed and did not.
+    /// Required faults and operations that occurred in no run.
     pub missing: Vec<String>,
 }
 
@@ -77,14 +77,14 @@ impl Summary {
         summary
     }
 
-    /// Faults and operations that never came.
+    /// Returns the required faults and operations that occurred in no run.
     fn lacking(&self, options: &Options) -> Vec<String> {
         let mut missing = Vec::new();
         if self.seeds == 0 {
             missing.push("no seed was played".to_owned());
         }
         if options.expiries.is_some() {
-            // What each of them wants for itself is all that it is about.
+            // Lease expiry runs check their own coverage; the sweep requires nothing more.
             return missing;
         }
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
@@ -100,7 +100,7 @@ impl Summary {
         self.seeds - self.violations - self.without_evidence - self.harness
     }
 
-    /// Bad seeds, and one for a whole that is not enough.
+    /// Returns the number of failed seeds, plus one if the sweep's coverage is insufficient.
     pub fn failed(&self) -> usize {
         self.violations + self.without_evidence + self.harness + usize::from(!self.missing.is_empty())
     }
