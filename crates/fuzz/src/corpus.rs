@@ -1,8 +1,8 @@
-//! Where mutation begins: what real editors wrote, and what has brought yrs down before.
+//! Seed inputs for mutation: updates from real editors, and inputs that have crashed yrs before.
 //!
-//! Typing comes from a recorded trace where `CONCLAVE_TRACES` names the folder of them, else from a seeded author; rich
-//! documents (nested types, XML, formats, embeds, subdocuments, edited by four authors at once) from recorded sessions of
-//! yrs in `corpus/sessions.txt`.
+//! Typing updates come from a recorded trace if `CONCLAVE_TRACES` names the trace folder, otherwise from a seeded
+//! generator. Rich documents (nested types, XML, formats, embeds, subdocuments, four concurrent authors) come from yrs
+//! sessions recorded in `corpus/sessions.txt`.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -18,21 +18,21 @@ use crate::input::Input;
 use crate::random::Random;
 
 const SESSIONS: &str = include_str!("../corpus/sessions.txt");
-/// Inputs that once broke a promise: the name of the target and the input in hex, and after `#` what it did.
+/// Inputs that once caused a failure. Each line has the target name, the input in hex, and a description after `#`.
 const REGRESSIONS: &str = include_str!("../corpus/regressions.txt");
-/// A single author's trace: the smallest, because every process reads it.
+/// A single-author trace. The smallest one is used, because every worker process loads it.
 const TRACE: &str = "sveltecomponent.json.gz";
-/// Transactions that are taken of it.
+/// Number of transactions used from the trace.
 const TYPED: usize = 1_000;
 
-/// The inputs of a target that once broke a promise.
+/// Returns the regression inputs of a target.
 pub fn regressions(target: &str) -> Vec<Input> {
     let lines = REGRESSIONS.lines().map(|line| line.split('#').next().unwrap_or_default());
     let inputs = lines.filter_map(|line| line.split_once(' ')).filter(|(of, _)| *of == target);
     inputs.map(|(_, hex)| Input::from_hex(hex.trim()).expect("hex")).collect()
 }
 
-/// Sessions of several authors: updates in the order in which a server took them.
+/// Returns the recorded multi-author sessions, each as updates in the order a server received them.
 pub fn sessions() -> Vec<Vec<Bytes>> {
     let sessions = SESSIONS.split("\n\n").filter(|session| !session.trim().is_empty());
     sessions.map(|session| session.lines().map(update_of).collect()).collect()
@@ -42,7 +42,7 @@ fn update_of(line: &str) -> Bytes {
     Input::from_hex(line).expect("hex").parts.swap_remove(0)
 }
 
-/// Updates of one author who types, from the first on.
+/// Returns the updates of a single typing author, starting from an empty document.
 pub fn typed() -> Vec<Bytes> {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(PathBuf::from(folder).join(TRACE)).expect("a recorded trace"),
@@ -68,11 +68,11 @@ fn patch(patch: &Value) -> Edit {
     Edit { at: number(0), delete: number(1), insert: patch[2].as_str().unwrap_or_default().to_owned() }
 }
 
-/// Mostly typing on, some jumps, some deleting.
+/// Generates typing updates: mostly appends, with some edits at random positions and some deletions.
 fn made_up() -> Vec<Bytes> {
     const WORDS: [&str; 6] = ["a", "e", " ", "the ", "𝄞", "Größe"];
     let (mut random, mut replica) = (Random::new(0x5eed), Replica::new(YjsClient(2_718_281_828)));
-    // UTF-16 units of each character: an edit within a character is refused.
+    // Track each character's UTF-16 length, because an edit that splits a character is rejected.
     let mut units: Vec<u32> = Vec::new();
     let edit = |_| {
         let at = if random.once_in(4) { random.below(units.len() + 1) } else { units.len() };
@@ -85,27 +85,27 @@ fn made_up() -> Vec<Bytes> {
     (0..TYPED).map(edit).collect()
 }
 
-/// All of a session in one update, as an editor that has it would send it.
+/// Merges a whole session into one update, as an editor would send it.
 pub fn whole(session: &[Bytes]) -> Bytes {
     let mut replica = Replica::new(YjsClient(5));
     session.iter().for_each(|update| drop(replica.apply(update).expect("a valid session")));
     replica.diff(&Default::default()).expect("a readable document")
 }
 
-/// Updates that have brought yrs down, or cost it time or memory out of proportion (tests/document/attacks.rs of
-/// `conclave-document` says which refusal each must get).
+/// Returns updates that have crashed yrs or cost it excessive time or memory. tests/document/attacks.rs of
+/// `conclave-document` checks the error that each must get.
 pub fn hostile_updates() -> Vec<Bytes> {
     const HUGE: [u8; 5] = [0x80, 0x80, 0x80, 0x80, 0x08]; // 2^31
     const MOST: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0x07];
     let one_block = |info: u8, content: &[u8]| [&[1, 1, 1, 0, info, 1, 1, b't'], content, &[0]].concat();
     let nested = |depth: usize| one_block(8, &[vec![1], [117, 1].repeat(depth), vec![126]].concat());
     let updates = [
-        // Stack: values, maps and JSON in each other.
+        // Stack overflow: deeply nested arrays, maps and JSON.
         nested(100_000),
         nested(64),
         one_block(8, &[vec![1], [118, 1, 1, b'k'].repeat(50_000), vec![126]].concat()),
         one_block(5, &[&[0x80, 0x80, 4][..], &[b'['; 65_536]].concat()),
-        // Memory: counts that nothing stands behind.
+        // Memory exhaustion: huge element counts without the data.
         [&HUGE[..], &[1, 1, 0]].concat(),
         [&[1], &HUGE[..], &[1, 0, 0]].concat(),
         one_block(8, &HUGE),
@@ -115,13 +115,13 @@ pub fn hostile_updates() -> Vec<Bytes> {
         one_block(3, &HUGE),
         [&[0], &HUGE[..]].concat(),
         [&[0, 1, 1], &HUGE[..]].concat(),
-        // Runs of 2^31 clocks in seven bytes, and a hole as long.
+        // Seven-byte updates that span 2^31 clocks, and a gap of the same length.
         [&[1, 1, 1, 0, 0], &HUGE[..], &[0]].concat(),
         [&[1, 1, 1, 0, 0], &MOST[..], &[0]].concat(),
         one_block(1, &MOST),
         [&[1, 1, 1, 0, 10], &MOST[..], &[0]].concat(),
         [&[0, 1, 1, 1, 0], &MOST[..]].concat(),
-        // A missing parent, clients who wait for each other, an element beside itself.
+        // A missing parent, clients that depend on each other, and an element that is its own neighbour.
         vec![1, 1, 1, 0, 4, 0, 9, 9, 1, b'a', 0],
         [
             &[2, 2, 2, 0, 0x84, 1, 1, 1, b'x', 0x84, 2, 0, 1, b'y'][..],
@@ -135,7 +135,7 @@ pub fn hostile_updates() -> Vec<Bytes> {
     updates.into_iter().map(Bytes::from).collect()
 }
 
-/// Arrays, each inside the one before.
+/// Returns an update with `count` arrays, each nested in the previous one.
 pub fn nested_types(from: u64, count: u64) -> Vec<u8> {
     let mut update = vec![1];
     crate::mutate::put_number(&mut update, count);
@@ -155,7 +155,7 @@ pub fn nested_types(from: u64, count: u64) -> Vec<u8> {
     update
 }
 
-/// So many updates whose parents never come: merging what is pending takes yrs quadratic time.
+/// Returns `count` updates whose parents never arrive. yrs takes quadratic time to merge such pending updates.
 pub fn orphans(count: u64) -> Vec<Bytes> {
     let orphan = |clock: u64| {
         let mut update = vec![1, 1, 1];

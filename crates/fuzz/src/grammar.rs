@@ -1,4 +1,5 @@
-//! Writes updates by their grammar, about elements that exist: most are admitted, and mean what no editor would say.
+//! Generates Yjs updates from the format's grammar, referring to existing elements. Most are valid but unlike any
+//! editor's.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ const KEYS: [&str; 3] = ["a", "b", ""];
 const JSON: [&str; 6] = ["null", "true", "-1.5e3", r#""x\"[""#, r#"{"image":[1,2,{"x":"y"}]}"#, "[[[]]]"];
 const TEXTS: [&str; 5] = ["a", "hello", "日本é", "𝄞🙂", "\u{0}"];
 
-/// The elements that updates were written about.
+/// The elements that earlier generated updates have created.
 #[derive(Debug, Default)]
 pub struct World {
     clocks: BTreeMap<u64, u64>,
@@ -21,7 +22,7 @@ pub struct World {
 }
 
 impl World {
-    /// One update of one or two clients, which may build on all that was written before.
+    /// Generates an update by up to two clients, which may depend on any earlier update.
     pub fn update(&mut self, random: &mut Random) -> Bytes {
         let mut clients = vec![random.pick(&CLIENTS)];
         let second = random.pick(&CLIENTS);
@@ -45,7 +46,7 @@ impl World {
         put_number(bytes, count as u64);
         put_number(bytes, client);
         let mut clock = self.clocks.get(&client).copied().unwrap_or_default();
-        // Sometimes what was said before, anew.
+        // Sometimes reuse clocks of an earlier update.
         if random.once_in(40) {
             clock = clock.saturating_sub(1 + random.below(4) as u64);
         }
@@ -57,7 +58,7 @@ impl World {
         }
     }
 
-    /// Returns the clocks it takes.
+    /// Writes one block and returns its length in clocks.
     fn block(&mut self, at: (u64, u64), bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
         if random.once_in(25) {
             bytes.push(0);
@@ -128,7 +129,7 @@ impl World {
             return Some(random.pick(&self.types));
         }
         let (client, clock) = self.clocks.iter().nth(random.below(self.clocks.len()))?;
-        // Near the end, as one types.
+        // Prefer recent elements, as typing does.
         let back = if random.once_in(3) { random.below(*clock as usize) } else { random.below(3) } as u64;
         Some((*client, clock.checked_sub(1 + back)?))
     }
@@ -168,7 +169,7 @@ fn put_text(bytes: &mut Vec<u8>, text: &str) {
     bytes.extend(text.as_bytes());
 }
 
-/// One value of any kind.
+/// Writes a random value of any type.
 fn put_value(bytes: &mut Vec<u8>, depth: usize, random: &mut Random) {
     let kind = if depth < 3 { 116 + random.below(12) } else { 120 + random.below(8) } as u8;
     bytes.push(kind);

@@ -1,4 +1,4 @@
-//! What a target is given: byte strings in order. Most targets read the first alone, some a sequence.
+//! A fuzz input: a list of byte strings. Most targets read only the first, some read the whole sequence.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,12 +13,12 @@ impl Input {
         Self { parts: vec![bytes.into()] }
     }
 
-    /// The first part; no bytes if there is none.
+    /// Returns the first part, or an empty slice if there is none.
     pub fn first(&self) -> &[u8] {
         self.parts.first().map_or(&[], |part| part)
     }
 
-    /// Each part in hex, with a dash behind it.
+    /// Formats each part in hex, followed by a dash.
     pub fn to_hex(&self) -> String {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = String::with_capacity(self.parts.iter().map(|part| 2 * part.len() + 1).sum());
@@ -39,7 +39,7 @@ impl Input {
         Ok(Self { parts })
     }
 
-    /// For the file through which a process tells what it is about to try.
+    /// Encodes the input for the file in which a worker records its current input.
     pub fn encode(&self, bytes: &mut Vec<u8>) {
         bytes.clear();
         bytes.extend((self.parts.len() as u64).to_le_bytes());
@@ -49,7 +49,7 @@ impl Input {
         }
     }
 
-    /// Reads what [`encode`](Self::encode) wrote; older bytes may follow.
+    /// Decodes the output of [`encode`](Self::encode), ignoring trailing bytes left by an earlier input.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let parts = take_number(&mut bytes)?;
         let mut input = Self::default();

@@ -1,19 +1,20 @@
-//! Bytes that nobody honest sends, by the million: what they may do is be refused, or pass and do no harm.
+//! A fuzzer for Conclave's parsers. Every malformed input must be either rejected or accepted without harm.
 //!
-//! [`target`] says what is tried and what must hold of it: updates, whole documents, state vectors, messages of
-//! y-protocols, the editor's side of a session, session frames, log entries. Inputs are real ones ([`corpus`]), ones by the
-//! grammar ([`grammar`]), and changes of both ([`mutate`]), all from a seed. A stack that overflows or memory that runs out
-//! cannot be caught, so a [`worker`] process tries them and a [`supervisor`] sees of which it died.
+//! [`target`] defines the fuzz targets and their invariants: updates, whole documents, state vectors, y-protocols
+//! messages, the editor side of a session, session frames, and log entries. Inputs are real ones ([`corpus`]),
+//! generated ones ([`grammar`]), and mutations of both ([`mutate`]), all derived from a seed. Stack overflows and
+//! out-of-memory errors cannot be caught, so a [`worker`] process runs the inputs and a [`supervisor`] reports which
+//! input crashed it.
 //!
-//! Why not a fuzzer's crate: `cargo-fuzz` needs a nightly compiler and a tool installed by hand, and so do bolero's engines
-//! that mutate. What remains of bolero without them, under `cargo test`, tries files of a corpus as they are and bytes at
-//! random, of which hardly any is an update, in one process that an overflow ends without saying of what; and it is a
-//! score of crates. This is some hundred lines; what it lacks is the guidance by code that was reached. Inputs that pass
-//! are mutated further instead.
+//! No fuzzing crate is used, because `cargo-fuzz` and bolero's mutating engines need a nightly compiler and a manually
+//! installed tool. Without those engines, bolero under `cargo test` only replays corpus files and tries random bytes,
+//! which are rarely valid updates. It also runs in one process, so a stack overflow does not reveal its input, and it
+//! adds about twenty crates. This fuzzer is a few hundred lines. It has no coverage guidance; instead it keeps mutating
+//! inputs that pass.
 //!
-//! `cargo test -p conclave-fuzz` tries the same inputs every time, `cargo xtask fuzz` new ones for minutes. What is found is printed
-//! as a line for `corpus/regressions.txt`, whose inputs are tried first; `cargo run -p conclave-fuzz -- <that line>` tries
-//! it by itself.
+//! `cargo test -p conclave-fuzz` runs the same inputs every time; `cargo xtask fuzz` runs new ones for minutes. Each
+//! finding is printed as a line for `corpus/regressions.txt`, whose inputs run first. `cargo run -p conclave-fuzz --
+//! <that line>` replays a single finding.
 
 pub mod corpus;
 pub mod grammar;

@@ -1,4 +1,4 @@
-//! The worker's process, and a way to try one input by hand.
+//! Entry point of the fuzz worker process. Can also replay a single input.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::path::PathBuf;

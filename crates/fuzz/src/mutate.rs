@@ -1,4 +1,4 @@
-//! Changes an input into one that nobody wrote: a few bytes, a number, a piece of another input, the order of its parts.
+//! Mutates an input: changes bytes or numbers, splices in a piece of another input, or reorders the parts.
 
 use std::ops::Range;
 
@@ -7,12 +7,12 @@ use bytes::Bytes;
 use crate::input::Input;
 use crate::random::Random;
 
-/// Bounds of what mutation grows an input to; seeds may be larger.
+/// Size limits for mutated inputs. Seed inputs may be larger.
 const MAX_PARTS: usize = 48;
 const MAX_PART_BYTES: usize = 32 << 10;
 
-/// Where what reads numbers changes its mind: ends of one byte, of the bits that Yjs, yrs and protobuf count in, and
-/// lengths of 2^27 to 2^31, for which memory was once reserved.
+/// Boundary values for number parsers: the limits of one byte and of the integer widths in Yjs, yrs and protobuf, and
+/// lengths from 2^27 to 2^31, which once caused huge allocations.
 const BOUNDARIES: [u64; 20] = [
     0,
     1,
@@ -36,7 +36,7 @@ const BOUNDARIES: [u64; 20] = [
     u64::MAX,
 ];
 
-/// One to four changes of `input`; what is spliced in comes from `other`.
+/// Applies one to four mutations to `input`. Spliced bytes come from `other`.
 pub fn mutate(input: &Input, other: &Input, random: &mut Random) -> Input {
     let mut parts = input.parts.clone();
     for _ in 0..1 + random.below(4) {
@@ -54,7 +54,7 @@ pub fn mutate(input: &Input, other: &Input, random: &mut Random) -> Input {
     Input { parts }
 }
 
-/// Drops, repeats, swaps or borrows a part.
+/// Removes, duplicates or swaps parts, or inserts a part of `other`.
 fn rearrange(parts: &mut Vec<Bytes>, other: &Input, random: &mut Random) {
     let (one, two) = (random.below(parts.len()), random.below(parts.len()));
     match random.below(4) {
@@ -74,7 +74,7 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
     match random.below(13) {
         0 if !bytes.is_empty() => bytes[inside] ^= 1 << random.below(8),
         1 if !bytes.is_empty() => bytes[inside] = random.byte(),
-        // What most numbers, kinds and lengths of an update are.
+        // Most numbers, type tags and lengths in an update are this small.
         2 if !bytes.is_empty() => bytes[inside] = random.below(12) as u8,
         3 if !bytes.is_empty() => {
             bytes[inside] =
@@ -88,7 +88,8 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
             let again = bytes[range(bytes.len(), random)].to_vec();
             bytes.splice(at..at, again);
         }
-        // A piece of the other input, between or over what is there; or its end behind our beginning.
+        // Splice in a piece of the other input: insert it, overwrite a range with it, or replace the tail with its
+        // tail.
         9 => drop(bytes.splice(at..at, donor[range(donor.len(), random)].to_vec())),
         10 => drop(bytes.splice(range(bytes.len(), random), donor[range(donor.len(), random)].to_vec())),
         11 => drop(bytes.splice(at.., donor[random.below(donor.len() + 1)..].to_vec())),
@@ -104,14 +105,14 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
     }
 }
 
-/// A short piece, mostly.
+/// Returns a random range, usually a short one.
 fn range(len: usize, random: &mut Random) -> Range<usize> {
     let from = random.below(len + 1);
     let most = if random.once_in(4) { len - from } else { (len - from).min(16) };
     from..from + random.below(most + 1)
 }
 
-/// Seven bits a byte, the lowest first: as Yjs and protobuf write numbers.
+/// Appends `number` as a varint, as in Yjs and protobuf.
 pub fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);

@@ -1,12 +1,12 @@
-//! Choices by a seed: the same seed makes the same inputs, on any machine.
+//! A seeded random number generator. The same seed gives the same inputs on any machine.
 
-/// Xorshift.
+/// A xorshift generator.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
 impl Random {
     pub fn new(seed: u64) -> Self {
-        // Seeds that lie beside each other must not begin alike.
+        // Scramble the seed so that adjacent seeds give unrelated sequences.
         Self(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
@@ -17,7 +17,7 @@ impl Random {
         self.0.wrapping_mul(0x2545_f491_4f6c_dd1d)
     }
 
-    /// Below `limit`; 0 if that is 0.
+    /// Returns a number below `limit`, or 0 if `limit` is 0.
     pub fn below(&mut self, limit: usize) -> usize {
         (self.number() >> 11) as usize % limit.max(1)
     }
@@ -26,12 +26,12 @@ impl Random {
         (self.number() >> 32) as u8
     }
 
-    /// True once in so many times.
+    /// Returns true with probability 1 / `times`.
     pub fn once_in(&mut self, times: usize) -> bool {
         self.below(times) == 0
     }
 
-    /// A value out of a few.
+    /// Returns a random element of `choices`.
     pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         *self.one_of(choices)
     }

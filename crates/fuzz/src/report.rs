@@ -1,10 +1,10 @@
-//! A run for people: a table of targets, and the findings.
+//! Formats the report of a fuzz run: a table of targets, and the findings.
 
 use std::fmt::Write;
 
 use crate::supervisor::{Finding, Tally};
 
-/// Most digits of an input in a report; the whole is printed when it is found.
+/// Maximum hex digits of an input in a report. The full input is printed when it is found.
 const MAX_HEX: usize = 2_000;
 
 /// The table and the findings as Markdown.
@@ -28,7 +28,7 @@ pub fn markdown(seed: u64, tallies: &[Tally]) -> String {
     text
 }
 
-/// One finding, with what it takes to try it again.
+/// Formats one finding, with the target and input needed to replay it.
 pub fn told(finding: &Finding, max_hex: usize) -> String {
     let Finding { target, seed, input, what } = finding;
     let Some(hex) = input.as_ref().map(crate::input::Input::to_hex) else {

@@ -1,4 +1,4 @@
-//! Runs workers, sees of what they die, and counts.
+//! Runs worker processes, records why they crash, and sums their progress.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -11,38 +11,38 @@ use anyhow::{Context, Result};
 use crate::input::Input;
 use crate::worker::{BROKEN, DONE, Length, Progress};
 
-/// Findings of one target after which it is given up: more of them tell nothing new.
+/// Number of findings after which a target is abandoned, because more would add no information.
 const MAX_FINDINGS: usize = 8;
-/// Most of what a dying process wrote that is told.
+/// Maximum bytes of a crashed worker's stderr to report.
 const MAX_LAST_WORDS: usize = 300;
-/// Lines of a worker that may wait to be read.
+/// Maximum buffered lines of a worker's output.
 const MAX_LINES: usize = 16;
 
-/// What to try, with what.
+/// Configuration of a fuzz run.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The program `conclave-fuzz`.
+    /// Path of the `conclave-fuzz` binary.
     pub program: PathBuf,
-    /// Where files of the run are kept.
+    /// Folder for the run's files.
     pub folder: PathBuf,
     pub seed: u64,
-    /// For each target.
+    /// Length of the run for each target.
     pub length: Length,
-    /// A worker that says nothing for so long hangs.
+    /// A worker that prints nothing for this long counts as hung.
     pub patience: Duration,
 }
 
-/// An input that broke a promise, or that a process died of.
+/// An input that violated an invariant or crashed the worker.
 #[derive(Debug)]
 pub struct Finding {
     pub target: String,
     pub seed: u64,
-    /// None if the worker died before it tried any.
+    /// `None` if the worker crashed before it ran any input.
     pub input: Option<Input>,
     pub what: String,
 }
 
-/// What came of one target.
+/// Results of fuzzing one target.
 #[derive(Debug, Default)]
 pub struct Tally {
     pub target: String,
@@ -51,7 +51,7 @@ pub struct Tally {
     pub findings: Vec<Finding>,
 }
 
-/// Tries one target for as long as is planned, with a new worker and the next seed whenever one died.
+/// Fuzzes one target for the planned length. After each crash, starts a new worker with the next seed.
 pub fn run(plan: &Plan, target: &str) -> Result<Tally> {
     let began = Instant::now();
     let mut tally = Tally { target: target.to_owned(), ..Default::default() };
@@ -81,17 +81,17 @@ impl Tally {
     }
 }
 
-/// The input that a worker was at when it ended early, and why it did.
+/// The input that a worker was running when it failed, and the reason.
 type Death = (Option<Input>, String);
 
-/// How far one worker came, and whether it ended early.
+/// Runs one worker. Returns its progress, and its failure if it ended early.
 fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Death>)> {
     let current = plan.folder.join(format!("{target}.input"));
     let words = plan.folder.join(format!("{target}.stderr"));
     let mut command = Command::new(&plan.program);
     command.arg("work").args([target, &seed.to_string(), &length.to_string()]).arg(&current);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(std::fs::File::create(&words)?);
-    // A finding is the input, not where it was noticed.
+    // The input identifies a finding, so no backtrace is needed.
     command.env("RUST_BACKTRACE", "0");
     let mut child = command.spawn().with_context(|| format!("cannot start {}", plan.program.display()))?;
     let lines = lines_of(&mut child)?;
@@ -114,7 +114,7 @@ fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Pro
 enum End {
     Done,
     Broken(String),
-    /// Its output ended without a word.
+    /// The worker closed its output without reporting a result.
     Closed,
     Silent,
 }
@@ -140,7 +140,7 @@ fn listen(lines: &Receiver<String>, patience: Duration) -> Heard {
     Heard { progress, end }
 }
 
-/// The thread ends with the worker's output.
+/// Reads the worker's output lines on a thread, which ends when the output closes.
 #[expect(clippy::disallowed_methods, reason = "a program of its own, whose threads nobody else gives")]
 fn lines_of(child: &mut Child) -> Result<Receiver<String>> {
     let output = child.stdout.take().context("a worker has no output")?;

@@ -1,7 +1,6 @@
-//! What is tried, and what must hold of it whatever the input.
+//! Defines the fuzz targets, which check invariants that must hold for every input.
 //!
-//! A target panics when a promise is broken. That a process dies of an input, or never comes back from it, is for the
-//! [`supervisor`](crate::supervisor) to see.
+//! A target panics when an invariant is violated. The [`supervisor`](crate::supervisor) detects crashes and hangs.
 
 mod document;
 mod editor;
@@ -16,29 +15,29 @@ mod vector;
 use crate::input::Input;
 use crate::random::Random;
 
-/// What became of an input that did no harm.
+/// Result of an input that violated no invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// An error, as it should be.
+    /// The input was rejected with an error.
     Refused,
     Passed,
-    /// It passed what can be checked of it alone, and the document that it makes cannot be read, or not be compacted. Whoever
-    /// tries gets an error.
+    /// The input is valid by itself, but the resulting document cannot be read or cannot be compacted. Attempts to do
+    /// so return an error.
     Unread,
 }
 
 pub trait Target {
-    /// Where mutation begins. Tried as they are, too.
+    /// Returns the starting inputs for mutation. They are also run unchanged.
     fn seeds(&self) -> Vec<Input>;
-    /// Makes an input anew, by the grammar of what the target reads.
+    /// Generates a new input from the grammar of the target's format.
     fn make(&self, random: &mut Random) -> Input;
     fn run(&self, input: &Input) -> Outcome;
 }
 
-/// All of them, in the order of a report.
+/// Names of all targets, in report order.
 pub const NAMES: [&str; 7] = ["update", "document", "vector", "message", "editor", "frame", "log"];
 
-/// None for a name that is not one.
+/// Returns the target with this name, if there is one.
 pub fn of(name: &str) -> Option<Box<dyn Target>> {
     Some(match name {
         "update" => Box::new(update::Updates),

@@ -1,8 +1,8 @@
-//! Tries inputs of one target until it is enough. Runs in a process of its own, which may die of any of them.
+//! Runs the inputs of one target in a separate process, which any input may crash.
 //!
-//! Before each input is tried it is written to a file, so that whoever finds the process dead knows of what. Memory is
-//! bounded to what no honest input of these targets needs, and the stack to a quarter of a server's thread, so that what is
-//! reserved or recursed into because a client says so is seen as a death.
+//! Each input is written to a file before it runs, so that the supervisor knows which input caused a crash. Memory is
+//! limited to more than any legitimate input needs, and the stack to a quarter of a server thread's. Allocation or
+//! recursion that a client controls therefore shows up as a crash.
 
 use std::fmt;
 use std::fs::File;
@@ -25,34 +25,34 @@ use crate::mutate::mutate;
 use crate::random::Random;
 use crate::target::{self, Outcome, Target};
 
-/// The six bytes of a state vector for which yrs reserves 264 MB must not fit.
+/// Low enough to catch the six-byte state vector for which yrs allocates 264 MB.
 const MAX_ADDRESS_SPACE_BYTES: u64 = 256 << 20;
 const STACK_BYTES: usize = 512 << 10;
-/// How often it says how far it is.
+/// Interval between progress reports.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
-/// Inputs that passed and are mutated further, beside the seeds.
+/// Number of passing inputs kept for further mutation, in addition to the seeds.
 const POOL: usize = 512;
 
-/// What to try, and until when.
+/// The target, seed and length of a worker's run.
 #[derive(Debug, Clone)]
 pub struct Job {
     pub target: String,
     pub seed: u64,
     pub length: Length,
-    /// Where the input is written that is about to be tried.
+    /// File to which each input is written before it runs.
     pub current: PathBuf,
 }
 
-/// When it is enough.
+/// Length of a run, as a number of inputs or a duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Length {
-    /// The same inputs on any machine, however long they take.
+    /// A fixed number of inputs, which makes the run the same on any machine.
     Inputs(u64),
     Time(Duration),
 }
 
 impl Length {
-    /// What is left of it after so many inputs and so much time.
+    /// Returns the remaining length after `inputs` inputs that took `took`.
     pub fn after(self, inputs: u64, took: Duration) -> Self {
         match self {
             Self::Inputs(all) => Self::Inputs(all.saturating_sub(inputs)),
@@ -85,7 +85,7 @@ impl FromStr for Length {
     }
 }
 
-/// How far a worker is; a line of its output.
+/// A worker's progress, which it reports as one line of output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Progress {
     pub inputs: u64,
@@ -94,7 +94,7 @@ pub struct Progress {
     pub slowest: Duration,
 }
 
-/// Lines that are no progress: the job is done, or an input broke a promise.
+/// Output lines that end a job: it is done, or an input violated an invariant.
 pub const DONE: &str = "done";
 pub const BROKEN: &str = "broken ";
 
@@ -111,7 +111,7 @@ impl Progress {
     }
 }
 
-/// Does a job to its end.
+/// Sets the resource limits and runs the job.
 pub fn work(job: Job) -> Result<ExitCode> {
     let limit = Some(MAX_ADDRESS_SPACE_BYTES);
     setrlimit(Resource::As, Rlimit { current: limit, maximum: limit }).context("cannot bound the memory")?;
@@ -119,7 +119,7 @@ pub fn work(job: Job) -> Result<ExitCode> {
     on_a_small_stack(move || Worker::new(&job)?.run(&job))
 }
 
-/// Tries one input, without the bounds of a process of its own.
+/// Runs one input in the current process, without the memory limit.
 pub fn replay(name: &str, input: &Input) -> Result<Outcome> {
     let (name, input) = (name.to_owned(), input.clone());
     on_a_small_stack(move || Ok(target(&name)?.run(&input)))
@@ -188,7 +188,7 @@ impl Worker {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// All seeds as they are, then what is made of them.
+    /// Returns the next input: first each seed unchanged, then generated or mutated inputs.
     fn next(&mut self, number: usize) -> Input {
         match self.seeds.get(number) {
             Some(seed) => seed.clone(),
@@ -224,7 +224,8 @@ fn say(line: &str) -> Result<()> {
     writeln!(output, "{line}").and_then(|()| output.flush()).context("nobody listens")
 }
 
-/// yrs panics on some inputs, as is known and caught; what the last one said is kept for one that is not.
+/// Message of the last panic. yrs has known panics that are caught, so the message is reported only for an uncaught
+/// one.
 static LAST_PANIC: Mutex<String> = Mutex::new(String::new());
 
 fn keep_panics_quiet() {

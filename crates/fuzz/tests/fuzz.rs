@@ -1,4 +1,4 @@
-//! Some inputs of every target, or new ones for as long as `cargo xtask fuzz` says.
+//! Fuzzes every target with a fixed set of inputs, or with new inputs for the time that `cargo xtask fuzz` sets.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use conclave_fuzz::supervisor::{self, Plan, Tally};
 use conclave_fuzz::worker::Length;
 use conclave_fuzz::{report, target};
 
-/// What the test command tries of each target: the same inputs everywhere, so that it fails of what was changed. Each takes
-/// some seconds.
+/// Number of inputs per target in a normal test run; each target takes a few seconds. The inputs are the same
+/// everywhere, so a failure is caused by a code change.
 const INPUTS: [(&str, u64); 7] = [
     ("update", 2_000),
     ("document", 300),
@@ -18,7 +18,7 @@ const INPUTS: [(&str, u64); 7] = [
     ("frame", 50_000),
     ("log", 50_000),
 ];
-/// Longest that one input may take, with room for a machine that does much else.
+/// Time limit for one input, with a margin for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 fn set<T: std::str::FromStr>(variable: &str) -> Option<T> {
@@ -61,7 +61,7 @@ fn no_input_does_harm() {
     }
 }
 
-/// A fuzzer that sees nothing finds nothing.
+/// Tests the fuzzer itself: it must detect panics, stack overflows, memory exhaustion and hangs.
 #[test]
 fn each_way_to_die_is_seen_and_attributed() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -74,7 +74,7 @@ fn each_way_to_die_is_seen_and_attributed() {
     };
     let mut seen = [("panic", "a planted panic"), ("stack", "overflow"), ("memory", "alloc"), ("hang", "come back")]
         .map(|(input, what)| (input, what, false));
-    // Which of the four comes first is the seed's choice; all come within some hundred.
+    // The seed decides which of the four failures comes first, so try up to 100 seeds to see them all.
     for first in 0..100 {
         let tally = supervisor::run(&Plan { seed: 1_000 * first, ..plan.clone() }, "planted").expect("workers run");
         for finding in tally.findings {

@@ -1,4 +1,5 @@
-//! Updates one after the other for one document: what is admitted and fits by its clocks leaves nothing pending.
+//! Fuzzes sequences of updates to one document. An admitted update without a clock gap must leave nothing pending in
+//! yrs.
 
 use bytes::Bytes;
 use conclave_document::{Replica, ReplicaError, admit};
@@ -11,7 +12,7 @@ use crate::grammar::World;
 use crate::input::Input;
 use crate::random::Random;
 
-/// Updates of one seed.
+/// Number of consecutive updates in one seed input.
 const WINDOW: usize = 8;
 
 pub struct Documents;
@@ -20,7 +21,7 @@ impl Target for Documents {
     fn seeds(&self) -> Vec<Input> {
         let mut seeds = vec![
             Input { parts: corpus::orphans(8_000) },
-            // Nested deeper and deeper by updates of which none is deep, then deleted at once.
+            // Several updates that are each within the nesting limit but exceed it together.
             Input { parts: [0, 200, 400].map(|from| Bytes::from(corpus::nested_types(from, 200))).into() },
         ];
         for session in corpus::sessions().into_iter().chain([corpus::typed()]) {
@@ -51,7 +52,7 @@ impl Target for Documents {
             }
             let mut next = held.clone();
             next.keep(update.clone(), &clocks);
-            // The document tells that it cannot be read; what is tried next is what it was without.
+            // The update would make the document unreadable, so continue without it.
             if next.check().is_err() {
                 outcome = Outcome::Unread;
                 continue;
@@ -66,8 +67,8 @@ impl Target for Documents {
     }
 }
 
-/// A client that takes in update by update what the server took; none once it cannot read the document, because types are
-/// nested deeper than a replica can read.
+/// Applies an accepted update to a client replica. Sets the replica to `None` once types are nested too deeply for it
+/// to read.
 fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
     let Some(follower) = replica else { return };
     match follower.apply(update) {
@@ -76,7 +77,7 @@ fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
             assert_eq!(follower.clocks(), held.clocks, "a client counts other clocks");
         }
         Err(ReplicaError::OutOfRange { .. } | ReplicaError::SplitsCharacter { .. }) => panic!("an update is no edit"),
-        // It collects nothing, so that it may meet what the server's copy has collected; it starts anew then.
+        // The replica does no garbage collection, so it may fail on content that the server has collected. Rebuild it.
         Err(ReplicaError::Document(_)) => {
             let mut anew = Replica::new(YjsClient(99));
             let applied = held.log.iter().try_for_each(|update| anew.apply(update).map(drop));

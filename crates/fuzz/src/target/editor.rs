@@ -1,7 +1,7 @@
-//! One editor at one document: its messages and the room's frames in any order.
+//! Fuzzes one editor's connection to one document, with editor messages and room frames in any order.
 //!
-//! An input is a script: the first part says how the document is opened, every other is a step. The room is played as it
-//! is promised to be (durable frames are answered in their order); the editor says whatever it likes.
+//! An input is a script: the first part sets the options for opening the document, and each further part is a step. The
+//! fake room follows the protocol (it answers durable frames in order), while the editor may send anything.
 
 mod room;
 
@@ -20,7 +20,7 @@ use crate::random::Random;
 use room::Room;
 
 pub struct Editors {
-    /// What its updates are.
+    /// Valid updates that generated scripts use.
     updates: Vec<Bytes>,
 }
 
@@ -30,12 +30,12 @@ impl Editors {
     }
 }
 
-/// Steps, by the first byte of a part.
+/// Number of step kinds. The first byte of a part selects the kind.
 const STEPS: usize = 19;
-/// Names and paths that are opened.
+/// Names of the room and the document that the editor opens.
 const ROOM: &str = "rooms/r";
 const NAME: &str = "d";
-/// Answers after which a script must have come to rest: each of its steps makes few requests, each burst [`MAX_BURST`].
+/// Maximum replies before a script must be idle. Each step makes few requests, or up to [`MAX_BURST`] for a burst.
 const MAX_ANSWERS: usize = 100_000;
 const MAX_BURST: usize = 2_000;
 
@@ -47,7 +47,7 @@ impl Target for Editors {
 
     fn make(&self, random: &mut Random) -> Input {
         let mut parts = vec![Bytes::from(vec![random.byte() & 1, random.byte() & random.byte() & 1, 0])];
-        // Mostly a document that opens.
+        // Usually start with the steps that open the document successfully.
         if !random.once_in(4) {
             parts.extend([&[1, 0][..], &[11, 0], &[2, 0, 0]].map(Bytes::from_static));
         }
@@ -83,11 +83,12 @@ struct Play {
     editor: Editor,
     room: Room,
     closed: bool,
-    /// Messages that Hocuspocus counts as changes (step 1 and updates), and how many it was told are durable, or refused.
+    /// Number of messages that Hocuspocus counts as changes (sync step 1 and updates). The next two fields count those
+    /// reported as durable and as rejected.
     sent: u64,
     durable: u64,
     refused: u64,
-    /// It was asked for what the room lacks.
+    /// True if the editor has been sent sync step 1 and has not yet answered.
     is_asked: bool,
 }
 
@@ -161,7 +162,7 @@ impl Play {
         }
     }
 
-    /// The editor is read only while it may be told more.
+    /// Passes on a message from the editor, unless the connection is closed or applies backpressure.
     fn hear(&mut self, message: Message<'_>) {
         if self.closed || !self.editor.is_ready() {
             return;
@@ -188,7 +189,7 @@ impl Play {
         answer.into_iter().for_each(|frame| self.take(frame));
     }
 
-    /// Only a room that was asked for the document says that its editor has all of it.
+    /// Sends the `Live` frame, but only if the document has been subscribed to.
     fn live(&mut self, vector: &[u8]) {
         if self.room.is_open {
             let live = Live { revision: 1, state_vector: Bytes::copy_from_slice(vector) };
@@ -202,7 +203,7 @@ impl Play {
         self.take(ServerFrame { subscription: 1, body, ..Default::default() });
     }
 
-    /// Anything that is a frame and no answer.
+    /// Delivers arbitrary bytes as a server frame, if they decode. The frame is never marked as a reply.
     fn raw(&mut self, bytes: &[u8]) {
         if let Ok(frame) = ServerFrame::decode(bytes)
             && !matches!(frame.body, Some(Response::Live(_)))
@@ -237,8 +238,8 @@ impl Play {
         assert!(self.durable <= self.sent, "{} of {} messages are durable", self.durable, self.sent);
     }
 
-    /// The room answers all, and the editor what it is asked: then every message is settled. What was refused may have
-    /// become durable after all.
+    /// Answers all open requests on both sides, then checks that every message has a status. A rejected message may
+    /// later have become durable too.
     fn come_to_rest(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);
@@ -264,7 +265,7 @@ impl Play {
     }
 }
 
-/// An update of one client that inserts so many characters.
+/// Returns an update that inserts `length` characters.
 fn typed(length: usize) -> Vec<u8> {
     let mut update = vec![1, 1, 1, 0, 4, 1, 1, b't'];
     put_number(&mut update, length as u64);

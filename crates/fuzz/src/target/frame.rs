@@ -1,4 +1,4 @@
-//! What a gateway reads of session frames that it passes on: the same as generated code, or an error.
+//! Fuzzes the gateway's partial parsing of session frames, which must fail or agree with the generated protobuf code.
 
 use bytes::Bytes;
 use conclave_proto::envelope::{
@@ -101,7 +101,7 @@ fn check_server(frame: &[u8]) -> bool {
     true
 }
 
-/// What a gateway says again for a client can be read where the client's frame could.
+/// Checks that a parsable client frame is still parsable after the gateway rewrites it for resending.
 fn check_said_again(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");

@@ -1,4 +1,4 @@
-//! What must hold of a document whose updates were all admitted and follow each other.
+//! Checks the invariants of a document whose updates were all admitted and have no clock gaps.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -7,7 +7,7 @@ use conclave_document::{
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{Clocks, Fit, UpdateClocks, YjsClient};
 
-/// What a server remembers of a document: its updates and the clocks that it compares.
+/// The server's state of a document: its updates and its clocks.
 #[derive(Debug, Clone, Default)]
 pub struct Held {
     pub log: Vec<Bytes>,
@@ -24,9 +24,9 @@ impl Held {
         self.log.push(update);
     }
 
-    /// Checks all that can be done with the document. An error is that of a document which cannot be read because its
-    /// updates nest types too deep together, or yrs panics on it; or of one that can be read and stays as it is, because
-    /// compacted it would read differently: it has elements before others that stand left of them.
+    /// Checks every operation on the document. Returns an error in two cases:
+    /// - The document is unreadable, because its updates together nest types too deeply or make yrs panic.
+    /// - The document is readable but is not compacted, because compaction would change the order of its elements.
     pub fn check(&self) -> Result<Bytes, CompactionError> {
         let base = match compact(None, &self.log, &self.clocks) {
             Ok(base) => base,
@@ -54,7 +54,7 @@ impl Held {
         Ok(base)
     }
 
-    /// The whole document may be sent, so that it is admitted again, and says the same clocks.
+    /// Checks that the document, encoded as one update, is admitted and has the same clocks.
     fn check_encoded(&self, whole: &[u8]) {
         let clocks = if whole.len() > MAX_UPDATE_BYTES { return } else { admit(whole) };
         let clocks = clocks.unwrap_or_else(|error| panic!("what was encoded is not admitted: {error}"));
@@ -80,7 +80,7 @@ impl Held {
         }
     }
 
-    /// A client takes the document in as a whole, unless its types are nested deeper than a replica can read.
+    /// Checks that a client can apply the whole document, unless its types are nested too deeply for a replica.
     fn check_taken(&self, base: &[u8]) {
         let mut taken = Replica::new(YjsClient(u64::from(u32::MAX)));
         match taken.apply(base) {
@@ -92,7 +92,8 @@ impl Held {
         }
     }
 
-    /// A client takes in update by update. It collects nothing, so that it may meet what the server has collected.
+    /// Checks a client that applies the updates one by one. It does no garbage collection, so it may fail on content
+    /// that the server has collected.
     fn check_followed(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
@@ -100,7 +101,7 @@ impl Held {
         }
     }
 
-    /// A client that has everything keeps nothing aside, and says it all again.
+    /// Checks that an up-to-date client has no pending updates and can encode the whole document again.
     fn check_replica(&self, replica: &Replica) {
         assert!(!replica.has_pending(), "what fits is kept aside");
         assert_eq!(replica.clocks(), self.clocks, "a client counts other clocks");
@@ -110,7 +111,7 @@ impl Held {
         assert_eq!(nothing.added, [], "a client lacks something of itself");
     }
 
-    /// The document in parts: each may be sent, in order, and they make a document with the same clocks.
+    /// Splits the document and checks that the parts are admitted in order and give the same clocks.
     fn check_parts(&self, whole: &Bytes, max_bytes: usize) {
         let parts = match split(whole, max_bytes) {
             Ok(parts) => parts,
@@ -126,7 +127,7 @@ impl Held {
         }
         assert_eq!(sent.clocks, self.clocks, "the parts have other clocks");
         match compact(None, &sent.log, &sent.clocks) {
-            // Taken in one by one they may stand in another order than in the whole.
+            // Applying the parts one by one may order elements differently than applying the whole.
             Ok(_) | Err(CompactionError::Different) => {}
             Err(error) => panic!("the parts make no document: {error}"),
         }

@@ -1,4 +1,4 @@
-//! Entries of the log: bytes from a disk or a peer are an error or commands, which written again are the same commands.
+//! Fuzzes log entry decoding. Any bytes must either fail to decode, or give commands that survive a round trip.
 
 use bytes::Bytes;
 use conclave_room::operation::{DeleteRoom, PushUpdate, SendItems, UpdateRoom};
@@ -25,7 +25,7 @@ impl Target for Entries {
     fn make(&self, random: &mut Random) -> Input {
         let mut commands: Vec<Command> = Vec::new();
         for _ in 0..random.below(5) {
-            // What repeats the command before it is written shorter.
+            // Repeat commands sometimes, because repeated fields are encoded more compactly.
             let command = match commands.last() {
                 Some(last) if random.once_in(3) => last.clone(),
                 _ => Command { origin: origin(random), operation: operation(random) },

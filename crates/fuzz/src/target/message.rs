@@ -1,4 +1,4 @@
-//! Messages of y-protocols in both dialects, and what is remembered of awareness.
+//! Fuzzes y-protocols messages (y-websocket and Hocuspocus dialects) and the tracking of awareness state.
 
 use bytes::Bytes;
 use conclave_y_protocols::awareness::{self, Heard, MAX_ENTRIES, Shown};
@@ -9,7 +9,7 @@ use crate::corpus;
 use crate::input::Input;
 use crate::random::Random;
 
-/// Editors whose awareness is heard in turn.
+/// Number of editors that take turns sending awareness updates.
 const SOURCES: u64 = 3;
 
 pub struct Messages;
@@ -63,7 +63,7 @@ fn dialects() -> [Dialect; 2] {
     [Dialect::YWebsocket, Dialect::Hocuspocus { name: "notes/däy".to_owned() }]
 }
 
-/// One of each kind that an editor says.
+/// Returns one message of each kind that an editor sends.
 fn messages(dialect: &Dialect) -> Vec<Bytes> {
     let session = corpus::sessions().swap_remove(0);
     let state = awareness(&[(7, 3, r##"{"user":{"name":"ada","color":"#30bced"}}"##), (9, 1, "null")]);
@@ -75,7 +75,7 @@ fn messages(dialect: &Dialect) -> Vec<Bytes> {
     ];
     messages.extend(dialect.stateless("grüße"));
     messages.extend(dialect.close("bye"));
-    // Kinds without a writer of ours: a token and its version, asking for awareness, ping.
+    // Message kinds that Conclave has no encoder for, such as token with version, awareness query, and ping.
     let name: &[u8] = if *dialect == Dialect::YWebsocket {
         &[]
     } else {
@@ -91,7 +91,7 @@ fn awareness(entries: &[(u64, u64, &str)]) -> Bytes {
     Bytes::from(awareness::encode(entries.iter().copied()))
 }
 
-/// What was read, written by us, is the same when read once more.
+/// Checks that a decoded message is unchanged after encoding and decoding it again.
 fn said_again(dialect: &Dialect, message: Message<'_>) {
     let again = match message {
         Message::SyncStep1(vector) => Some(dialect.sync_step_1(vector)),
@@ -112,7 +112,7 @@ fn said_again(dialect: &Dialect, message: Message<'_>) {
     assert_eq!(read, Ok(message), "another message");
 }
 
-/// Several editors show themselves in turn, and leave: nobody is there then.
+/// Feeds in awareness updates from several editors, then checks that no state remains after they leave.
 fn remember(parts: &[Bytes]) {
     let (mut heard, mut shown) = (Heard::default(), Shown::default());
     for (source, part) in (0..SOURCES).cycle().zip(parts) {
@@ -129,7 +129,7 @@ fn remember(parts: &[Bytes]) {
     assert_eq!(awareness::decode(&heard.all()), Ok(vec![]), "somebody stays who has gone");
 }
 
-/// Several sources together may show more than one update may hold.
+/// True if the awareness update decodes. Several sources together may exceed the entry limit of one update.
 fn can_be_read(update: &[u8]) -> bool {
     match awareness::decode(update) {
         Ok(_) => true,

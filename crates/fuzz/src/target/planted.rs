@@ -1,4 +1,4 @@
-//! Not a target: an input that does what it says, so that a test can see each way to die being told apart.
+//! A fake target that panics, overflows, exhausts memory or hangs on request, to test that each failure is detected.
 
 use bytes::Bytes;
 

@@ -1,4 +1,5 @@
-//! One update by itself: what is admitted can be applied, encoded, compacted, shown, cut and sent again.
+//! Fuzzes single updates. An admitted update must survive applying, encoding, compaction, JSON export, splitting and
+//! resending.
 
 use bytes::Bytes;
 use conclave_document::{CompactionError, UpdateError, admit, split, validate};
@@ -12,9 +13,9 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// What admission rehearses, so that a document of it alone must be readable.
+/// Admission test-applies updates up to this size, so a document made of one such update must be readable.
 const REHEARSED_BYTES: usize = 4 << 10;
-/// Most clocks and clients of a made-up document that an update builds on.
+/// Limits on nested types and clients in the synthetic document that supplies an update's dependencies.
 const MAX_TYPES: u64 = 40;
 const MAX_CLIENTS: usize = 100;
 
@@ -67,12 +68,12 @@ impl Target for Updates {
     }
 }
 
-/// What [`validate`] does not look for.
+/// True for errors that [`validate`] does not check for.
 fn is_of_yrs(error: &UpdateError) -> bool {
     matches!(error, UpdateError::Unreadable(_) | UpdateError::Inapplicable(_) | UpdateError::TypeNesting { .. })
 }
 
-/// Its parts add what it adds, each after what it builds on.
+/// Checks that the parts of a split update cover the same clocks, and that each part follows its dependencies.
 fn check_split(update: &Bytes, whole: &UpdateClocks, max_bytes: usize) {
     let parts = match split(update, max_bytes) {
         Ok(parts) => parts,
@@ -102,8 +103,8 @@ fn built_on(clocks: &UpdateClocks) -> Clocks {
     known
 }
 
-/// A document that has what an update builds on: nested arrays beside each other, and deleted elements after them. None
-/// if that would be large.
+/// Builds a document that contains an update's dependencies: sibling arrays, followed by deleted elements. Returns
+/// `None` if it would be too large.
 fn ground(clocks: &UpdateClocks) -> Option<Held> {
     let known = built_on(clocks);
     if known.is_empty() {
@@ -135,7 +136,7 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
     Some(held)
 }
 
-/// An element's kind and place: the first in a root type, others behind the one before.
+/// Writes an element's type and position: the first goes into a root type, each later one after its predecessor.
 fn put_beside(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
     match clock.checked_sub(1) {
         None => bytes.extend([kind, 1, 1, b't']),

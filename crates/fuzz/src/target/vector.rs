@@ -1,4 +1,5 @@
-//! State vectors: what is read is written again, and what its owner lacks of a document is what the clocks say.
+//! Fuzzes state vectors. A decoded vector must survive a round trip, and its diff must cover exactly the missing
+//! clocks.
 
 use bytes::Bytes;
 use conclave_document::{Replica, compact, covers, decode_state_vector, diff, encode_state_vector, validate};
@@ -10,7 +11,7 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// The documents that vectors are held against.
+/// The documents against which diffs are computed.
 pub struct Vectors {
     bases: Vec<Base>,
 }

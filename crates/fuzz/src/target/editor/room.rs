@@ -1,4 +1,4 @@
-//! The room's side of a session, as it is promised to an editor; it checks what the session sends.
+//! A fake room that follows the session protocol and checks the frames that the editor's session sends.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use prost::Message;
 
 #[derive(Debug, Default)]
 pub struct Room {
-    /// The document was asked for.
+    /// True once the document has been subscribed to.
     pub is_open: bool,
     last_sequence: u64,
     acknowledged: u64,
-    /// Answered up to here.
+    /// Sequence number of the last answered durable request.
     answered: u64,
-    /// Durable requests that are not answered, in order.
+    /// Unanswered durable requests, in order.
     pushes: VecDeque<u64>,
     others: VecDeque<(u64, Request)>,
-    /// Durable frames that the session may still ask for, with their bytes.
+    /// Sequence numbers and sizes of the durable frames whose replies the session has not yet acknowledged.
     kept: VecDeque<(u64, usize)>,
 }
 
@@ -61,7 +61,7 @@ impl Room {
         !self.others.is_empty()
     }
 
-    /// Answers the first durable request; 0 is well.
+    /// Answers the oldest durable request. `how` selects the result; 0 means success.
     pub fn answer_push(&mut self, how: usize) -> Option<ServerFrame> {
         let reply_to = self.pushes.pop_front()?;
         self.answered = reply_to;
@@ -69,7 +69,7 @@ impl Room {
         Some(ServerFrame { reply_to, body: Some(refusal(how).unwrap_or(done)), ..Default::default() })
     }
 
-    /// Answers one of the other requests; 0 is well, and the first.
+    /// Answers a non-durable request. `how` selects the request and the result; 0 means the oldest, with success.
     pub fn answer_other(&mut self, how: usize) -> Option<ServerFrame> {
         let which = how % self.others.len().max(1);
         let (reply_to, asked) = self.others.remove(which)?;
@@ -82,7 +82,7 @@ impl Room {
     }
 }
 
-/// Why a request is refused.
+/// Returns the error response selected by `how`, or `None` for success.
 fn refusal(how: usize) -> Option<Response> {
     let error = match how % 9 {
         1 | 2 => ApiError::need_sync(),
