@@ -1,7 +1,7 @@
-//! Runs a process for at most a given time and shows what it prints as it prints it.
+//! Runs a process with a time limit and passes on its output line by line.
 //!
-//! Invariant: when `run` returns, the process has ended or was killed. A process that is out of time is killed together with all it
-//! started, so that no server of a hung test outlives the run. With [`run_leashed`] that holds for Ctrl-C too.
+//! Invariant: when `run` returns, the process has exited or was killed. On timeout the process is killed with all its
+//! descendants, so that no server of a hung test outlives the run. With [`run_leashed`] this also holds after Ctrl-C.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, ExitStatus, Stdio};
@@ -13,13 +13,13 @@ use anyhow::{Context, Result};
 
 use crate::leash;
 
-/// How long output is still read after its process has ended; only a stray grandchild can hold it open.
+/// Time for which output is still read after the process has exited. Only a stray descendant can keep the pipe open.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     Exited(ExitStatus),
-    /// Killed, because its time was over.
+    /// The process was killed at the time limit.
     OutOfTime,
 }
 
@@ -41,8 +41,8 @@ pub fn run(mut command: Command, limit: Duration, on_line: impl FnMut(&str)) -> 
     supervise(command, limit, on_line)
 }
 
-/// As [`run`], and the process ends with all that it started when this one ends, however that happens. Its error output is
-/// handed to `on_line` too.
+/// Like [`run`], but also kills the process and its descendants if this process ends for any reason. Stderr is passed
+/// to `on_line` too.
 pub fn run_leashed(command: &Command, limit: Duration, on_line: impl FnMut(&str)) -> Result<End> {
     supervise(leash::leashed(command), limit, on_line)
 }
@@ -51,7 +51,7 @@ pub fn run_leashed(command: &Command, limit: Duration, on_line: impl FnMut(&str)
 fn supervise(mut command: Command, limit: Duration, mut on_line: impl FnMut(&str)) -> Result<End> {
     let name = command.get_program().display().to_string();
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("cannot start {name}"))?;
-    // Open until this returns, if it is a pipe: a leash kills what it holds once it is closed.
+    // Keep stdin open until this function returns, because the `leash` watchdog kills its program when stdin closes.
     let _input = child.stdin.take();
     let id = child.id();
     let output = child.stdout.take().context("the process has no standard output")?;
@@ -91,25 +91,25 @@ fn forward_lines(mut output: impl BufRead, events: &Sender<Event>) {
         }
         line.clear();
     }
-    // The receiver leaves early when it stopped waiting for output; nobody needs to hear of the end then.
+    // The send fails harmlessly if the receiver has stopped waiting for output.
     drop(events.send(Event::OutputClosed));
 }
 
-/// Kills a process and everything it started that still names it as an ancestor.
+/// Kills a process and all its descendants that have not been reparented.
 fn kill_tree(root: u32) {
     kill(tree(root).iter().map(u32::to_string));
 }
 
-/// Kills this process, everything it started, and the process group that it leads.
+/// Kills this process, its descendants, and its process group.
 pub fn kill_own_group() {
     let own = std::process::id();
     let group = format!("-{own}");
-    // This process comes first, so that it does not report how the others ended. The group comes last: the program that kills
-    // belongs to it.
+    // Kill this process first, so that it does not report the others' exits. Kill the group last, because the `kill`
+    // command belongs to it.
     kill(tree(own).iter().map(u32::to_string).chain([group]));
 }
 
-/// A process, then everything it started that still names it as an ancestor.
+/// Returns `root`, followed by all its descendants that have not been reparented.
 fn tree(root: u32) -> Vec<u32> {
     let mut tree = vec![root];
     let parents = parents_of_all();
@@ -121,14 +121,14 @@ fn tree(root: u32) -> Vec<u32> {
     tree
 }
 
-/// Kills processes, and process groups, whose ids begin with a hyphen.
+/// Sends SIGKILL to the given ids. An id that begins with a hyphen names a process group.
 fn kill(ids: impl Iterator<Item = String>) {
     if let Err(error) = Command::new("kill").args(["-KILL", "--"]).args(ids).status() {
         eprintln!("cannot run kill: {error}");
     }
 }
 
-/// Each process with its parent. Empty where there is no `/proc`: then only the process itself is killed.
+/// Returns each process id with its parent's id. Without `/proc` the list is empty, so descendants are not killed.
 fn parents_of_all() -> Vec<(u32, u32)> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -139,7 +139,7 @@ fn parents_of_all() -> Vec<(u32, u32)> {
     .collect()
 }
 
-/// The parent in a line of `/proc/<id>/stat`; the command's name before it may hold blanks and parentheses.
+/// Parses the parent id from `/proc/<id>/stat`. The command name before it may contain spaces and parentheses.
 fn parent_from_stat(stat: &str) -> Option<u32> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
 }

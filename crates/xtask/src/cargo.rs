@@ -1,8 +1,9 @@
-//! Cargo, called the same way by every task.
+//! Runs cargo with the same settings for every task.
 //!
-//! Invariant: one profile, one target directory, one selection ([`SELECTION`]) and one pair of compilers. A difference in
-//! any of them would build RocksDB's C++ a second time. The simulation has its own of each, and no C++
-//! ([`Cargo::simulation`]); the comparison has its own selection, and no C++ either ([`Cargo::build_comparison`]).
+//! Invariant: all tasks use one profile, one target directory, one package selection ([`SELECTION`]) and one pair of C
+//! and C++ compilers. Any difference would rebuild RocksDB. There are two exceptions, neither of which builds C++: the
+//! simulation has its own settings ([`Cargo::simulation`]), and the comparison benchmark has its own selection
+//! ([`Cargo::build_comparison`]).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -18,27 +19,28 @@ pub struct Cargo {
     compilers: Vec<(&'static str, &'static str)>,
 }
 
-/// All but the simulation, which wants other features of what the others use, and the comparison, which brings the
-/// clients of other systems with all that they need.
+/// Selects all packages except two: the simulation, which needs different features of shared dependencies, and the
+/// comparison benchmark, which pulls in other systems' client libraries.
 pub const SELECTION: [&str; 6] = ["--release", "--workspace", "--exclude", SIMULATION, "--exclude", COMPARISON];
 
-/// The package that is built apart from the others.
+/// The simulation package, which is built separately.
 pub const SIMULATION: &str = "conclave-simulation";
-/// The package that only the comparisons with other systems build.
+/// The package for benchmarks against other systems, which is built only for them.
 pub const COMPARISON: &str = "conclave-bench-compare";
-/// The package of the suites that start the product.
+/// The package of the test suites that start the `conclave` binary.
 pub const SUITES: &str = "conclave-tests";
-/// What makes the simulation's runs repeat: the async runtime takes seeds, and randomness comes by a function that it can replace.
+/// Compiler flags that make the simulation deterministic: Tokio accepts a seed, and randomness comes from a function
+/// that the simulation can replace.
 const SIMULATION_FLAGS: &str = "--cfg tokio_unstable --cfg getrandom_backend=\"linux_getrandom\"";
 
-/// Set where the compiler takes more time than what is compiled. Our crates are then optimised a little or not at all, and
-/// have no debug information. What others wrote is built as always, so it need not be built again.
+/// Environment variable to set when compiling takes longer than running. Workspace crates then get little or no
+/// optimisation and no debug information. Third-party crates are unaffected, so they need no rebuild.
 const QUICK_BUILD: &str = "CONCLAVE_QUICK_BUILD";
-/// Crates that mostly wait for what they start. A quick build does not optimise them.
+/// Crates that mostly wait for the processes they start. A quick build does not optimise them.
 const WAITING: [&str; 5] = ["conclave-bench", "conclave-cli", "conclave-fuzz", "conclave-testkit", SUITES];
 
-/// Returns cargo's options for a quick build with a profile, if one is wanted. They name each crate, because a rule for all
-/// would hold for the others' too.
+/// Returns the cargo options for a quick build of `profile`, if one is requested. They name each workspace crate,
+/// because a profile-wide setting would also apply to third-party crates.
 fn quick_build(profile: &str) -> Vec<String> {
     let crates = layering::names().filter(|_| std::env::var_os(QUICK_BUILD).is_some());
     let settings = crates.flat_map(|name| {
@@ -52,14 +54,14 @@ fn quick_build(profile: &str) -> Vec<String> {
 /// A variant of the workspace's build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Build {
-    /// The product and all tests.
+    /// The `conclave` binary and all tests.
     Product,
-    /// The binary `conclave` with crash points and planted bugs. It is built at the product's path, see
-    /// [`Cargo::set_aside`]; only our crates from `faults` upwards differ, and cargo keeps both variants of them.
+    /// The `conclave` binary with crash points and injectable bugs. It is built at the same path as the normal binary;
+    /// see [`Cargo::set_aside`]. Only `faults` and its dependents differ, and cargo caches both variants.
     Faults,
 }
 
-/// A test of one crate that depends on no crate with faults in it.
+/// A small test target that does not depend on any crate with fault injection.
 const SMALLEST_TEST: &str = "subdocuments";
 
 /// A test executable and the package it belongs to.
@@ -71,7 +73,7 @@ pub struct TestExecutable {
     pub path: PathBuf,
 }
 
-/// What one build of the workspace leaves to run.
+/// The executables that one build of the workspace produced.
 #[derive(Debug, Default)]
 pub struct Artifacts {
     pub tests: Vec<TestExecutable>,
@@ -84,12 +86,12 @@ impl Artifacts {
         self.binaries.iter().find(|(binary, _)| binary == name).map(|(_, path)| path.as_path())
     }
 
-    /// Packages may have tests of one name.
+    /// Finds a test by package and name, because different packages may have tests with the same name.
     fn test(self, package: &str, target: &str) -> Option<TestExecutable> {
         self.tests.into_iter().find(|test| test.package == package && test.target == target)
     }
 
-    /// The suite of this name. Only without one it is the test of another package.
+    /// Finds the test with this name, preferring the one in the suites package.
     fn suite(self, target: &str) -> Option<TestExecutable> {
         let tests = self.tests.into_iter().filter(|test| test.target == target);
         tests.min_by_key(|test| test.package != SUITES)
@@ -107,13 +109,13 @@ impl Cargo {
         Ok(cargo)
     }
 
-    /// Notes what was built, so that another checkout need not build it again.
+    /// Records which sources were built, so that another checkout can reuse the artifacts.
     pub fn remember(&self) -> Result<()> {
         checkout::remember(&self.root, &self.target)?;
         checkout::remember(&self.root, &self.simulation_target())
     }
 
-    /// Sees to it that the disk does not fill up while everything is built.
+    /// Ensures that there is enough disk space for a full build.
     pub fn make_room(&self) -> Result<()> {
         space::make(&[&self.target, &self.simulation_target()])
     }
@@ -122,7 +124,8 @@ impl Cargo {
         &self.root
     }
 
-    /// `cargo <subcommand>` in the workspace, without what this process inherited from the cargo that started it.
+    /// Returns a `cargo <subcommand>` command for the workspace, without the package variables inherited from the
+    /// parent cargo.
     pub fn command(&self, subcommand: &str) -> Command {
         self.command_with(&quick_build("release"), subcommand)
     }
@@ -145,14 +148,14 @@ impl Cargo {
         command
     }
 
-    /// What makes a build; it prints messages for [`parse_artifacts`].
+    /// Returns the build command for a variant. It prints JSON messages for [`parse_artifacts`].
     pub fn build_command(&self, build: Build) -> Command {
         let mut command = self.command("build");
         command.args(SELECTION).arg("--locked");
         match build {
             Build::Product => command.args(["--bins", "--tests"]),
-            // A test among what is built, however small, makes cargo unify the features of third-party crates as it does
-            // for the product; else many of them, and ours above them, would be built twice.
+            // Including any test target makes cargo unify third-party features as in the full build. Otherwise many
+            // third-party crates and their dependents would be built twice.
             Build::Faults => {
                 command.args(["--bin", "conclave", "--test", SMALLEST_TEST, "--features", "conclave-cli/faults"])
             }
@@ -161,7 +164,7 @@ impl Cargo {
         command
     }
 
-    /// `cargo <subcommand>` of the simulation, with its flags, its profile and a target directory beside the other.
+    /// Returns a `cargo <subcommand>` command for the simulation, with its own flags, profile and target directory.
     pub fn simulation(&self, subcommand: &str) -> Command {
         let mut command = self.command_with(&quick_build("simulation"), subcommand);
         command.args(["--profile", "simulation", "-p", SIMULATION, "--features", "inject", "--locked"]);
@@ -169,7 +172,7 @@ impl Cargo {
         command
     }
 
-    /// A binary of the simulation, once it is built.
+    /// Returns the path at which a simulation binary is built.
     pub fn simulation_binary(&self, name: &str) -> PathBuf {
         self.simulation_target().join("simulation").join(name)
     }
@@ -178,11 +181,11 @@ impl Cargo {
         self.target.with_file_name("simulation")
     }
 
-    /// Copies the binary of a faults build to a name of its own, before the product is built over it.
+    /// Copies the fault-injection binary to its own name, before the normal build overwrites it.
     pub fn set_aside(&self, faults: &Artifacts) -> Result<PathBuf> {
         let built = faults.binary("conclave").context("the build made no binary `conclave`")?;
         let (aside, next) = (built.with_file_name("conclave-faults"), built.with_file_name("conclave-faults.next"));
-        // Renamed into place: a process may still run the old one.
+        // Copy and then rename, because a process may still be running the old file.
         std::fs::copy(built, &next).and_then(|_| std::fs::rename(&next, &aside)).context("cannot copy the binary")?;
         Ok(aside)
     }
@@ -198,7 +201,7 @@ impl Cargo {
         found.map(|(_, path)| path).with_context(|| format!("the build made no binary `{name}`"))
     }
 
-    /// Builds the binary `conclave` without RocksDB, in the shortest time, and returns its path.
+    /// Builds the binary `conclave` without RocksDB, as quickly as possible, and returns its path.
     pub fn build_trial(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--profile", "trial", "--locked", "--package", "conclave-cli", "--no-default-features"]);
@@ -207,24 +210,24 @@ impl Cargo {
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
-    /// Builds the binary `conclave` of another checkout below `output`, and returns its path.
+    /// Builds the binary `conclave` of another checkout under `output`, and returns its path.
     ///
-    /// Third-party crates are shared with this workspace. Cargo runs here, so that the other's configuration does not change
-    /// how RocksDB is built.
+    /// Third-party crates are shared with this workspace. Cargo runs in this workspace, so that the other checkout's
+    /// configuration does not change how RocksDB is built.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
         let mut command = self.command_with(&[], "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
-        // The crates of both checkouts would have the same files in the target directory. With a wrapper, even one that does
-        // nothing, cargo gives those of a workspace other names.
+        // Both checkouts' crates would use the same file names in the target directory. Setting a wrapper, even a
+        // no-op, makes cargo name the workspace crates' files differently.
         command.env("RUSTC_WORKSPACE_WRAPPER", "env");
         let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
         self.remember()?;
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
-    /// Builds the comparison with other systems and returns its path.
+    /// Builds the benchmark that compares with other systems, and returns its path.
     pub fn build_comparison(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--release", "--locked", "-p", COMPARISON]);
@@ -249,14 +252,14 @@ impl Cargo {
 
     fn build(&self, what: &[&str]) -> Result<Artifacts> {
         let mut command = self.command("build");
-        // A test beside what is asked for: see [`Build::Faults`]. One variant of every crate serves all tasks.
+        // Always include a test target (see [`Build::Faults`]), so that all tasks share one variant of every crate.
         command.args(SELECTION).args(["--test", SMALLEST_TEST]).args(what);
         let artifacts = Cargo::artifacts(command, &what.join(" "))?;
         self.remember()?;
         Ok(artifacts)
     }
 
-    /// Runs a build and reads what it made.
+    /// Runs a build and returns the executables that it produced.
     fn artifacts(mut command: Command, what: &str) -> Result<Artifacts> {
         command.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
         let output = command.output().context("cannot run cargo")?;
@@ -266,17 +269,17 @@ impl Cargo {
         Ok(parse_artifacts(&String::from_utf8_lossy(&output.stdout)))
     }
 
-    /// Where tools are kept that are built from other projects' sources.
+    /// Returns the folder for tools that are built from other projects' sources.
     pub fn tools(&self) -> PathBuf {
         self.target.with_file_name("tools")
     }
 
-    /// Where release archives and packages are put.
+    /// Returns the output folder for release archives and packages.
     pub fn packages(&self) -> PathBuf {
         self.target.join("packages")
     }
 
-    /// `cargo metadata` of the workspace and everything it depends on.
+    /// Returns the `cargo metadata` output for the workspace and all its dependencies.
     pub fn metadata(&self) -> Result<Value> {
         let mut command = self.command("metadata");
         let output = command.args(["--format-version", "1", "--locked"]).stderr(Stdio::inherit()).output()?;
@@ -324,8 +327,8 @@ fn is_binary(kinds: &Value) -> bool {
     kinds.as_array().is_some_and(|kinds| kinds.iter().any(|kind| kind == "bin"))
 }
 
-/// The package of an id such as `path+file:///src/crates/types#conclave-types@0.1.0`; the name is left out there when
-/// the folder has it too.
+/// Extracts the package name from an id such as `path+file:///src/crates/types#conclave-types@0.1.0`. Cargo omits the
+/// name if it equals the folder name.
 fn package_name(id: &str) -> String {
     let (location, fragment) = id.rsplit_once('#').unwrap_or(("", id));
     match fragment.rsplit_once('@') {

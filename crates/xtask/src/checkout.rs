@@ -1,11 +1,11 @@
-//! Tells cargo which sources are new when another checkout has used the target directory since.
+//! Adjusts source modification times so that several checkouts can share one target directory.
 //!
-//! Cargo knows a crate of the workspace by its place in the workspace, not by its place on disk, and then compares
-//! times. So with a shared target directory a source of this checkout that is older than an artifact of another one
-//! would pass as built. A note in the target directory says whose artifacts these are, and what its sources held when.
-//! A file that holds the same here gets the time it has there, so that what was built of it counts; every other is new.
+//! Cargo identifies a workspace crate by its path within the workspace, and compares modification times. A source file
+//! that is older than another checkout's artifact would therefore wrongly count as built. A note in the target
+//! directory records which checkout built the artifacts, with the hash and modification time of each source. A file
+//! with the same hash gets the recorded time, so its artifacts are reused; every other file is marked as new.
 //!
-//! Whoever builds without these tasks leaves artifacts that the note knows nothing of. Then nothing is taken over.
+//! If a build bypassed these tasks, the note is out of date and all files are marked as new.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,13 +16,13 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result};
 
 const NOTE: &str = "checkout";
-/// Where this workspace keeps what is compiled.
+/// The workspace folders that contain compiled sources.
 const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 
-/// What a file held, and since when.
+/// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
-/// Makes the target directory this checkout's.
+/// Prepares the target directory for this checkout, if another checkout used it last.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
     let note = fs::read_to_string(target.join(NOTE)).unwrap_or_default();
     if note.lines().next() == Some(&root.display().to_string()) {
@@ -38,7 +38,7 @@ pub fn claim(root: &Path, target: &Path) -> Result<()> {
     remember(root, target)
 }
 
-/// Notes what was built: after a build, for the checkout that comes next.
+/// Records this checkout's sources after a build, for the next checkout that uses the target directory.
 pub fn remember(root: &Path, target: &Path) -> Result<()> {
     fs::create_dir_all(target)?;
     let mut note = format!("{}\n", root.display());
@@ -59,7 +59,7 @@ fn parse(note: &str) -> Known {
     note.lines().skip(1).filter_map(known).collect()
 }
 
-/// Whether nothing of ours was built since the note was written.
+/// True if no workspace crate has been built since the note was written.
 fn is_later_than_builds(target: &Path) -> bool {
     let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(noted) = modified(&target.join(NOTE)) else { return false };
@@ -70,14 +70,14 @@ fn is_later_than_builds(target: &Path) -> bool {
     files.all(|file| modified(&file).is_some_and(|built| built <= noted))
 }
 
-/// All files, whatever their kind: a crate may include any.
+/// Lists all files in the source folders, of any type, because a crate may include any file.
 fn sources(root: &Path) -> Result<Vec<PathBuf>> {
     let (mut found, mut folders) = (Vec::new(), SOURCES.map(|folder| root.join(folder)).to_vec());
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
             let path = entry?.path();
             match path.is_dir() {
-                // What npm brings is nobody's source.
+                // npm packages are not sources.
                 true if path.ends_with("node_modules") => {}
                 true => folders.push(path),
                 false => found.push(path),

@@ -1,4 +1,4 @@
-//! `ci` checks and writes nothing; `fix` rewrites what a tool can mend.
+//! The `ci` task, which checks without writing, and the `fix` task, which applies automatic fixes.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use crate::cargo::{Cargo, SELECTION};
 use crate::{layering, links, sizes};
 
-/// Makes golden tests write what they would compare.
+/// Environment variable that makes golden tests rewrite their expected files.
 const REWRITE: &str = "CONCLAVE_REWRITE";
 
 /// One check that is a cargo command.
@@ -41,9 +41,8 @@ const CHECKS: [Check; 5] = [
     Check { name: "golden files", subcommand: "test", arguments: &GOLDEN, environment: &[] },
 ];
 
-/// The tests that compare the public API's descriptor, the sample configuration and the reference of metrics with the
-/// committed files. The selection is that of all builds because another one would build other variants of what it
-/// depends on.
+/// Cargo arguments for the tests that compare the API descriptor, the sample configuration and the metrics reference
+/// with the committed files. They use the common package selection, because another one would rebuild dependencies.
 const GOLDEN: [&str; 11] = [
     SELECTION[0],
     SELECTION[1],

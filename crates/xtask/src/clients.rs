@@ -1,8 +1,8 @@
-//! The first steps in other languages, built for the suite `clients` by each language's usual tools.
+//! Builds the example clients in other languages for the `clients` suite, using each language's usual tools.
 //!
-//! They are built beside the target directory, in a folder named after what their sources say, and stay there: other
-//! sources, another folder. Where a language's tools or packages cannot be had, that is said here, and its test is
-//! skipped; where they are here and the program does not compile, its test fails.
+//! They are built and cached next to the target directory, in a folder named after a hash of their sources. If a
+//! language's tools or packages are unavailable, this is printed and its test is skipped. If they are available and the
+//! program does not compile, its test fails.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,24 +14,24 @@ use anyhow::{Context, Result, ensure};
 
 use crate::bounded;
 
-/// How the suite is told where the programs are.
+/// Environment variable that gives the suite the folder of the built clients.
 pub const VARIABLE: &str = "CONCLAVE_CLIENTS";
 
 const FOLDER: &str = "tests/clients";
-/// Also read by the scripts, which look for it from their own folder.
+/// Folder of the proto files. The scripts also read it, by a path relative to their own folder.
 const PROTOS: &str = "proto";
 const LANGUAGES: [&str; 4] = ["python", "node", "go", "java"];
-/// What may fail: looks for the language's tools, and gets packages from a registry.
+/// Script that checks for the language's tools and downloads packages. It is allowed to fail.
 const FETCH: &str = "fetch.sh";
-/// What must not, once the other is done. Node has nothing to compile.
+/// Script that compiles the client. It must succeed if the fetch did. Node has nothing to compile.
 const BUILD: &str = "build.sh";
-/// Written when a script is done. The suite looks for the first.
+/// Marker files written when each script succeeds. The suite checks for the first.
 const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
-/// Each takes up to a minute cold.
+/// Time limit per script. Each takes up to a minute without caches.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(4 * 60);
 
-/// The folder with a program for each language whose tools are here.
+/// Builds a client for each language whose tools are installed, and returns their folder.
 pub fn built(root: &Path, tools: &Path) -> Result<PathBuf> {
     let sources = sources(root)?;
     let mut hasher = DefaultHasher::new();
@@ -54,14 +54,14 @@ pub fn built(root: &Path, tools: &Path) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// What git knows, or would take: nothing that was built in place.
+/// Lists the tracked and the untracked but not ignored files, which excludes build output.
 fn sources(root: &Path) -> Result<Vec<String>> {
     let mut git = Command::new("git");
     git.args(["ls-files", "--cached", "--others", "--exclude-standard", FOLDER, PROTOS]).current_dir(root);
     let output = git.output().context("cannot run git")?;
     ensure!(output.status.success(), "git does not know the sources: {}", String::from_utf8_lossy(&output.stderr));
     let known = String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect::<Vec<_>>();
-    // Git also knows what was deleted a moment ago.
+    // Git also lists tracked files that were deleted from the working tree.
     Ok(known.into_iter().filter(|file| root.join(file).is_file()).collect())
 }
 

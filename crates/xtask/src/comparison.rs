@@ -1,8 +1,9 @@
-//! `cargo xtask bench nats`, `bench rabbitmq` and `bench yjs`: brings the other system here, then measures ours beside it.
+//! `cargo xtask bench nats`, `bench rabbitmq` and `bench yjs`: installs the other system, then compares Conclave with
+//! it.
 //!
-//! RabbitMQ comes as Debian's package (see [`setup`]), servers of Yjs as packages of npm (see [`packages`]). NATS has no
-//! package that is current: its server is built from the release that `bench/compare/nats/go.mod` pins, with the Go
-//! toolchain, and kept beside the target directory.
+//! RabbitMQ is a Debian package (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS has no
+//! current package, so Go builds the release pinned in `bench/compare/nats/go.mod`; the binary is kept next to the
+//! target directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -14,10 +15,10 @@ use crate::packages::{self, YJS_SERVERS};
 use crate::setup::{self, Purpose};
 use crate::{ONE_WORKER, replace_process};
 
-/// The folder of the pin, from the root of the workspace.
+/// Folder of the `go.mod` that pins the NATS version, relative to the workspace root.
 const PIN: &str = "bench/compare/nats";
 const MODULE: &str = "github.com/nats-io/nats-server/v2";
-/// Where the toolchain's own instructions put it, which is not on everybody's path.
+/// Go's standard install location, which is not always on `PATH`.
 const GO_INSTALLED: &str = "/usr/local/go/bin";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +30,7 @@ pub enum Peer {
 }
 
 impl Peer {
-    /// The peer that these arguments of `bench` ask for, if any.
+    /// Returns the system to compare with, if the arguments of `bench` name one.
     pub fn named(arguments: &[String]) -> Option<Peer> {
         let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs];
         all.into_iter().find(|peer| arguments.first().is_some_and(|name| name == peer.name()))
@@ -37,7 +38,7 @@ impl Peer {
 
     pub fn purpose(self) -> Purpose {
         match self {
-            // What they need beyond the build is no package of the system.
+            // These need no system packages beyond those for the build.
             Peer::Nats | Peer::Yjs => Purpose::Build,
             Peer::RabbitMq => Purpose::RabbitMq,
         }
@@ -52,7 +53,7 @@ impl Peer {
     }
 }
 
-/// Becomes the comparison; the arguments are those of `bench`.
+/// Builds the comparison benchmark and execs it with the arguments of `bench`.
 pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> {
     let brought = match peer {
         Peer::Nats => Some(("CONCLAVE_NATS_SERVER", nats_server(cargo)?)),
@@ -72,7 +73,7 @@ fn yjs_servers(cargo: &Cargo) -> Result<PathBuf> {
     YJS_SERVERS.installed(cargo.root(), &cargo.tools())
 }
 
-/// The pinned server, built unless it was before.
+/// Returns the path of the pinned NATS server, building it if needed.
 fn nats_server(cargo: &Cargo) -> Result<PathBuf> {
     let pin = cargo.root().join(PIN);
     let pinned = std::fs::read_to_string(pin.join("go.mod")).context("cannot read the pin")?;
@@ -88,7 +89,7 @@ fn build(pin: &Path, server: &Path) -> Result<()> {
     let go = setup::find("go", &[GO_INSTALLED.into()]).context("there is no `go` on the path")?;
     println!("== building {}", server.display());
     std::fs::create_dir_all(server.parent().unwrap_or(server)).context("cannot make the folder of tools")?;
-    // Not `with_extension`: the version's last part would count as one.
+    // `with_extension` would treat the last part of the version as the extension.
     let unfinished = server.with_file_name("nats-server.next");
     let mut command = Command::new(go);
     command.args(["build", "-mod=readonly", "-o"]).arg(&unfinished).arg(MODULE);
@@ -107,7 +108,7 @@ fn toolchain_wanted(go_mod: &str) -> String {
     )
 }
 
-/// The version in a line such as `require github.com/nats-io/nats-server/v2 v2.15.3 // indirect`.
+/// Extracts the version from a line such as `require github.com/nats-io/nats-server/v2 v2.15.3 // indirect`.
 fn pinned_version(go_mod: &str) -> Option<&str> {
     go_mod.lines().find_map(|line| {
         let (_, version) = line.split_once(MODULE)?;

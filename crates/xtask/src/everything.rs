@@ -1,4 +1,4 @@
-//! `cargo xtask bench everything`: one run after the other, and the summary at the end.
+//! `cargo xtask bench everything`: runs all benchmarks in sequence, then writes the summary.
 
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::bounded;
 
-/// Those that leave the machine as they found it come first.
+/// All benchmarks, starting with those that leave the machine's state unchanged.
 const RUNS: [&str; 11] = [
     "all",
     "curves",
@@ -21,10 +21,10 @@ const RUNS: [&str; 11] = [
     "waiting",
     "sustained",
 ];
-/// One run; the longest take half an hour.
+/// Time limit per benchmark. The longest take half an hour.
 const LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// A run that fails is named at the end, and keeps none of the others from theirs.
+/// Runs all benchmarks. A failure does not stop the others and is listed at the end.
 pub fn run() -> Result<ExitCode> {
     let this = std::env::current_exe().context("cannot find this program")?;
     let mut failed = Vec::new();

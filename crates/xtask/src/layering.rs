@@ -14,12 +14,12 @@ use rules::{BESIDE, EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STATE_MACHINE, S
 
 pub use rules::PURE;
 
-/// All crates of the workspace.
+/// Returns the names of all workspace crates.
 pub fn names() -> impl Iterator<Item = &'static str> {
     EDGES.iter().map(|(name, _)| *name).chain(BESIDE)
 }
 
-/// Every broken rule, in words; empty when all hold.
+/// Returns a description of each violated layering rule.
 pub fn check(cargo: &Cargo) -> Result<Vec<String>> {
     Ok(violations(&Graph::from_metadata(&cargo.metadata()?)?))
 }
@@ -36,7 +36,7 @@ fn violations(graph: &Graph) -> Vec<String> {
                 found.push(format!("{member} is pure and must not reach {library}: {}", path.join(" -> ")));
             }
         }
-        // Its tests run before RocksDB is built.
+        // The tests of pure crates run before RocksDB is built.
         if let Some(path) = graph.path(member, STORE, &[Kind::Normal, Kind::Development]) {
             found.push(format!("the tests of {member} must not reach {STORE}: {}", path.join(" -> ")));
         }
@@ -54,7 +54,7 @@ fn violations(graph: &Graph) -> Vec<String> {
     found
 }
 
-/// Edges between our own crates that the table does not have.
+/// Reports dependencies between workspace crates that the `EDGES` table does not allow.
 fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
     if BESIDE.contains(&member) {
         return Vec::new();
@@ -68,7 +68,7 @@ fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
         .collect()
 }
 
-/// Libraries that another crate tames for everybody.
+/// Reports direct dependencies on libraries that only their wrapper crate may use.
 fn foreign_libraries(graph: &Graph, member: &str) -> Vec<String> {
     let owners = |library: &str| OWNED.iter().find(|(owned, _)| *owned == library).map(|(_, owners)| *owners);
     graph

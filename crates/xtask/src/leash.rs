@@ -1,9 +1,9 @@
-//! Runs a program that ends together with the task that started it, however that task ends.
+//! Runs a program under a watchdog that kills it when the calling task ends for any reason.
 //!
-//! Ctrl-C ends a task at once, before it could kill anything. So a second process of this executable, the leash, starts the
-//! program. It leads a process group of its own, which the terminal does not interrupt, and reads from a pipe that the task
-//! holds open. Once the pipe is closed, the leash kills all that the program started, also stopped processes and those in
-//! process groups of their own.
+//! Ctrl-C ends a task before it can kill anything. The program is therefore started by a second process of this
+//! executable, the watchdog or "leash". It has its own process group, which the terminal does not interrupt, and reads
+//! from a pipe that the task holds open. When the pipe closes, it kills the program and all its descendants, including
+//! stopped processes and those in other process groups.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -14,12 +14,12 @@ use anyhow::{Context, Result, bail};
 
 use crate::bounded;
 
-/// The task that [`run`] is. People do not type it.
+/// Name of the internal task that calls [`run`]. It is not meant to be typed by users.
 pub const TASK: &str = "leash";
 
-/// Returns a command that runs `command` on a leash. Whoever spawns it keeps its standard input open.
+/// Wraps `command` in the watchdog. The caller must keep the spawned process's stdin open.
 pub fn leashed(command: &Command) -> Command {
-    // Not by its path: another build may have replaced the file.
+    // Use /proc/self/exe instead of the path, because another build may have replaced the file.
     let mut leash = Command::new("/proc/self/exe");
     leash.arg(TASK).arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
@@ -35,7 +35,7 @@ pub fn leashed(command: &Command) -> Command {
     leash
 }
 
-/// Runs a program until it ends, or until standard input is closed. Its error output goes where its output goes.
+/// Runs a program until it exits or stdin is closed. Its stderr is redirected to stdout.
 #[expect(clippy::disallowed_methods, reason = "a task program of its own, with nobody above it to give it threads")]
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let (program, arguments) = arguments.split_first().context("no program was given")?;
@@ -50,7 +50,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
 }
 
 fn end_with_the_task() {
-    // The task writes nothing, so this returns when the task has ended.
+    // The task writes nothing to stdin, so this returns when the task has ended.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     bounded::kill_own_group();
 }
@@ -67,7 +67,7 @@ mod tests {
     const WITHIN: Duration = Duration::from_secs(10);
     const KILLED: i32 = 9;
 
-    /// The leash of the next test, in a process of its own. By itself it does nothing.
+    /// Acts as the watchdog process for the next test. Does nothing when run as a normal test.
     #[test]
     fn a_script_on_a_leash() {
         if let Ok(script) = std::env::var(SCRIPT) {
@@ -84,7 +84,7 @@ mod tests {
         let mut leash = leash.spawn().expect("started");
         let mut lines = BufReader::new(leash.stdout.take().expect("its output")).lines().map_while(Result::ok);
         let started = lines.find_map(|line| line.strip_prefix("started ")?.parse::<u32>().ok()).expect("an id");
-        // As the task's end does.
+        // Close stdin, as happens when the task exits.
         drop(leash.stdin.take());
         assert_eq!(leash.wait().expect("ended").signal(), Some(KILLED));
         let stat = format!("/proc/{started}/stat");

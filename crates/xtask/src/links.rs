@@ -1,4 +1,4 @@
-//! Checks that links in Markdown files lead somewhere: to a file or folder that exists, and to a heading in it.
+//! Checks that each link in a Markdown file points to an existing file, folder or heading.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::sizes::files_under;
 
-/// Every link that leads nowhere, in words.
+/// Returns a description of each broken link.
 pub fn broken(root: &Path) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for file in files_under(root, &["md"])? {
@@ -21,7 +21,7 @@ pub fn broken(root: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Targets of `[text](target)` outside code, without those on other servers.
+/// Returns the targets of `[text](target)` links, except external URLs and links in code blocks.
 fn local_links(text: &str) -> Vec<&str> {
     let mut links = Vec::new();
     for line in prose_lines(text) {
@@ -63,7 +63,7 @@ fn has_heading(text: &str, wanted: &str) -> bool {
     prose_lines(text).filter(|line| line.starts_with('#')).any(|line| anchor(line.trim_start_matches('#')) == wanted)
 }
 
-/// The anchor that a forge makes of a heading: lower case, hyphens for blanks, no other punctuation.
+/// Converts a heading to its anchor as GitHub does: lower case, hyphens for spaces, other punctuation removed.
 fn anchor(heading: &str) -> String {
     let kept = heading.trim().chars().filter(|c| c.is_alphanumeric() || [' ', '-', '_'].contains(c));
     kept.flat_map(char::to_lowercase).map(|c| if c == ' ' { '-' } else { c }).collect()

@@ -1,8 +1,8 @@
-//! Runs one suite at a size that is worth a report, and writes that report.
+//! Runs a long version of one test suite and writes a report.
 //!
-//! The suite is the one of the test command, with its size from the environment. It writes what it counted to the file
-//! that `CONCLAVE_REPORT` names; when, of which commit, how and with what verdict is added here, so that a suite that
-//! hangs or dies cannot leave a report that looks like success.
+//! The suite is the same as in `cargo xtask test`, with its size set by the environment. It writes its counts to the
+//! file named by `CONCLAVE_REPORT`. This module adds the date, commit, command and verdict, so that a suite that hangs
+//! or crashes cannot leave a report that looks successful.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -13,27 +13,27 @@ use anyhow::{Context, Result, bail};
 use crate::bounded::{self, End};
 use crate::cargo::Cargo;
 
-/// Where reports are kept, from the workspace's root.
+/// Folder for reports, relative to the workspace root.
 pub const REPORTS: &str = "tests/reports";
-/// What the suite finds its file by.
+/// Environment variable with the path to which the suite writes its counts.
 const REPORT: &str = "CONCLAVE_REPORT";
 
-/// One long run.
+/// Configuration of one long run.
 #[derive(Debug)]
 pub struct LongRun<'a> {
-    /// Names the report.
+    /// Title and file name of the report.
     pub title: &'a str,
-    /// Its suite starts the binary `conclave`.
+    /// True if the suite starts the `conclave` binary.
     pub needs_product: bool,
-    /// The test executable with its package, and the one test in it.
+    /// Package of the test. The next two fields name the test executable and the test in it.
     pub package: &'a str,
     pub target: &'a str,
     pub test: &'a str,
-    /// What makes it long.
+    /// Environment variables that set the size of the run.
     pub environment: Vec<(&'a str, String)>,
-    /// It is killed after this time.
+    /// Time after which the test is killed.
     pub limit: Duration,
-    /// What was typed, for the report.
+    /// The command line to show in the report.
     pub command: String,
 }
 
@@ -70,7 +70,7 @@ pub fn run(cargo: &Cargo, run: &LongRun<'_>) -> Result<ExitCode> {
 fn write(root: &Path, run: &LongRun<'_>, counted: &Path, facts: &[(&str, &str)], took: Duration) -> Result<PathBuf> {
     let date = printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
     let body = std::fs::read_to_string(counted).unwrap_or_else(|_| "It ended before it counted anything.\n".to_owned());
-    // It lies in the system's folder for what may go at any time.
+    // Ignore errors: the file is in the temporary folder and may already be deleted.
     let _ = std::fs::remove_file(counted);
     let mut text = format!("# {}, {date}\n\n`{}`, {} s\n\n", run.title, run.command, took.as_secs());
     for (name, value) in facts {
@@ -84,7 +84,7 @@ fn write(root: &Path, run: &LongRun<'_>, counted: &Path, facts: &[(&str, &str)],
     Ok(path)
 }
 
-/// The commit, and whether something else was built than it.
+/// Returns the current commit hash, with a note if there are uncommitted changes.
 pub fn commit(root: &Path) -> Result<String> {
     let commit = printed(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root))?;
     let reports = format!(":!{REPORTS}");

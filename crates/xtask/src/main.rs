@@ -1,7 +1,7 @@
-//! Project tasks: what a person or the CI types to set up, run, test, check and measure Conclave.
+//! Project tasks: the commands that developers and CI use to set up, run, test, check and benchmark Conclave.
 //!
-//! Must not depend on any crate of the workspace: it has to build in seconds on a machine that cannot build RocksDB yet.
-//! Start with [`setup`] (what every task does first), then [`test_run`] and [`checks`].
+//! This crate must not depend on any workspace crate: it has to build in seconds on a machine that cannot build RocksDB
+//! yet. Start with [`setup`], which every task runs first, then [`test_run`] and [`checks`].
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod bounded;
@@ -124,7 +124,7 @@ fn run() -> Result<ExitCode> {
     }
 }
 
-/// Cargo, on a machine that has what this needs.
+/// Installs what `purpose` needs and returns the cargo wrapper.
 fn prepared(purpose: Purpose) -> Result<Cargo> {
     setup::run(purpose)?;
     Cargo::find()
@@ -158,11 +158,11 @@ fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     replace_process(command)
 }
 
-/// What three hosts, a gateway and a generator on one small machine are given: a worker thread each. The runtime's own
-/// default is one for each core.
+/// Limits each process to one Tokio worker thread instead of one per core, because three hosts, a gateway and the load
+/// generator share one small machine.
 pub const ONE_WORKER: (&str, &str) = ("TOKIO_WORKER_THREADS", "1");
 
-/// Becomes `command`, so that signals reach it and nobody else.
+/// Replaces this process with `command`, so that signals go directly to it.
 pub fn replace_process(mut command: Command) -> Result<ExitCode> {
     let error = command.exec();
     Err(error).with_context(|| format!("cannot start {}", command.get_program().display()))

@@ -1,8 +1,7 @@
-//! Whether the suites deserve to be believed: seven bugs are planted, one at a time, and each must be caught.
+//! Mutation testing for the suites: injects seven bugs, one at a time, and checks that each is caught.
 //!
-//! A bug is caught when the suite that is meant for it fails and names a violation: a line that begins with
-//! [`VIOLATION`]. A suite that fails for another reason, or hangs, has caught nothing. The same suites must pass on the
-//! same binary while no bug is planted, or a failure would say nothing either.
+//! A bug is caught if its test fails and reports a violation, in a line that begins with [`VIOLATION`]. A hang or a
+//! failure for another reason does not count. The suite must also pass on the same binary without an injected bug.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -16,11 +15,11 @@ use crate::cargo::{Build, Cargo, SUITES, TestExecutable, parse_artifacts};
 use crate::long_run::{REPORTS, commit, printed};
 use crate::test_run::{Binaries, test_command};
 
-/// What a suite writes in front of a broken promise, as `conclave_tests::violation` does.
+/// Prefix with which a suite reports a violated guarantee; see `conclave_tests::violation`.
 const VIOLATION: &str = "violation: ";
-/// Builds are cached; a cold one is the test command's.
+/// Time limit for the build. It is usually cached; a cold build takes as long as for `cargo xtask test`.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
-/// One suite at its normal size.
+/// Time limit for one suite at its normal size.
 const SUITE_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// A planted bug and the test that is meant to catch it.
@@ -41,7 +40,7 @@ const MUTATIONS: [Mutation; 7] = [
     Mutation { bug: "skip-snapshot-checksum", test: "a_snapshot_that_changed_on_its_way_is_refused" },
 ];
 
-/// What one run of a suite came to.
+/// Result of one run of a suite.
 struct Run {
     end: End,
     took: Duration,
@@ -55,10 +54,10 @@ impl Run {
     }
 }
 
-/// Plants all seven, says what became of each, and writes it down.
+/// Injects each bug, prints whether it was caught, and writes the report.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let faults = build_faults(cargo)?;
-    // What the suites start is the faults build throughout: only the bug may differ.
+    // Use the fault-injection binary everywhere, so that runs differ only in the injected bug.
     let binaries = Binaries { product: Some(&faults), faults: Some(&faults) };
     let suite = cargo.build_test(SUITES, SUITE)?;
 
@@ -104,11 +103,11 @@ pub fn build_faults(cargo: &Cargo) -> Result<PathBuf> {
     cargo.set_aside(&parse_artifacts(&messages))
 }
 
-/// Runs a suite as it is, or one of its tests with a bug planted.
+/// Runs the whole suite without a bug, or one of its tests with the bug in `planted`.
 fn run_suite(suite: &TestExecutable, binaries: Binaries<'_>, planted: Option<(&str, &str)>) -> Result<Run> {
     let filters = planted.map(|(_, test)| vec!["--exact".to_owned(), test.to_owned()]).unwrap_or_default();
     let direct = test_command(suite, binaries, &filters);
-    // Panics are told on the error output, violations among them.
+    // Merge stderr into stdout, because violations are reported in panic messages.
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$0\" \"$@\" 2>&1"]).arg(direct.get_program()).args(direct.get_args());
     command.envs(direct.get_envs().filter_map(|(name, value)| Some((name, value?))));

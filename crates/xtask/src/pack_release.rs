@@ -1,6 +1,6 @@
-//! `cargo xtask package`: builds the product, then makes a release archive and a Debian package of it.
+//! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package.
 //!
-//! What they hold is said by the script that makes them, which the suite `quickstart` runs too.
+//! The packaging script defines their contents. The `quickstart` suite runs the same script.
 
 use std::process::{Command, ExitCode, Stdio};
 
@@ -11,7 +11,7 @@ use crate::long_run::printed;
 
 const SCRIPT: &str = "deploy/package/build.sh";
 
-/// Prints the paths of both.
+/// Builds the archive and the Debian package, and prints their paths.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let product = cargo.build_product()?;
     let target = target()?;
@@ -24,7 +24,7 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// What the compiler calls this machine, such as `x86_64-unknown-linux-gnu`.
+/// Returns this machine's target triple, such as `x86_64-unknown-linux-gnu`.
 fn target() -> Result<String> {
     let version = printed(Command::new("rustc").arg("-vV"))?;
     let target = version.lines().find_map(|line| line.strip_prefix("host: "));

@@ -1,7 +1,8 @@
-//! Packages from npm and PyPI: what suites, the page and a comparison run on.
+//! Installs the npm and PyPI packages that the suites, the web page and the Yjs comparison need.
 //!
-//! Each folder of pins has a folder beside the target directory, named after what the pins say: other pins, another folder.
-//! Node itself is not installed. Where there is none, or no registry, there are no packages, and who wanted them says so.
+//! Each set of packages goes next to the target directory, into a folder named after a hash of its lock files. Node
+//! itself is not installed. Without Node or registry access nothing is installed, and the code that needs the packages
+//! reports that.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
@@ -14,36 +15,36 @@ use anyhow::{Context, Result, bail};
 use crate::bounded;
 use crate::setup::on_path;
 
-/// Some megabytes from a registry; Node itself is fifty.
+/// Time limit for one download: a few megabytes of packages, or 50 MB for Node itself.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
 
-/// Files that pin packages.
+/// A set of packages, defined by the files that pin their versions.
 #[derive(Debug)]
 pub struct Pins {
     pub name: &'static str,
-    /// How tests are told where the packages are.
+    /// Environment variable that gives tests the install folder.
     pub variable: &'static str,
-    /// From the root of the workspace.
+    /// Folder of the pin files, relative to the workspace root.
     folder: &'static str,
     files: &'static [&'static str],
 }
 
-/// Stock editors of Yjs, on Node and on Python, for the suite `editors`.
+/// Standard Yjs clients for Node and Python, used by the `editors` suite.
 pub const EDITORS: Pins = Pins {
     name: "editors",
     variable: "CONCLAVE_EDITORS",
     folder: "tests/editors",
     files: &["package.json", "package-lock.json", REQUIREMENTS],
 };
-/// What drives Chromium for the suite `page`.
+/// Packages that drive Chromium for the `page` suite.
 pub const BROWSER: Pins = Pins {
     name: "browser",
     variable: "CONCLAVE_BROWSER",
     folder: "tests/browser",
     files: &["package.json", "package-lock.json"],
 };
-/// What the page is made of and with.
+/// The web page's dependencies and build tools.
 pub const PAGE: Pins = Pins {
     name: "page",
     variable: "CONCLAVE_PAGE",
@@ -51,7 +52,7 @@ pub const PAGE: Pins = Pins {
     files: &["package.json", "package-lock.json"],
 };
 
-/// The servers that the comparison measures beside ours, and the Node that runs them.
+/// The Yjs servers that Conclave is compared with, and the Node version that runs them.
 pub const YJS_SERVERS: Pins = Pins {
     name: "yjs-servers",
     variable: "CONCLAVE_YJS_SERVERS",
@@ -67,12 +68,12 @@ pub const CHART: Pins = Pins {
     files: &[".npmrc", "package.json", "package-lock.json", REQUIREMENTS],
 };
 
-/// What tests are told.
+/// The package sets whose folders are passed to the tests.
 pub const FOR_TESTS: [&Pins; 4] = [&EDITORS, &BROWSER, &PAGE, &CHART];
 
 impl Pins {
-    /// The folder with the packages, for tests; none where they cannot be had. What is missing is said by the tests that
-    /// are skipped for it.
+    /// Installs the packages for tests and returns their folder, or `None` if that fails. Tests that need them are then
+    /// skipped and say why.
     pub fn found(&self, root: &Path, tools: &Path) -> Option<PathBuf> {
         if !has_node() {
             return None;
@@ -81,7 +82,7 @@ impl Pins {
         installed.inspect_err(|error| eprintln!("packages ({}) cannot be installed: {error:#}", self.name)).ok()
     }
 
-    /// The folder with the packages.
+    /// Installs the packages if needed and returns their folder.
     pub fn installed(&self, root: &Path, tools: &Path) -> Result<PathBuf> {
         let pins = root.join(self.folder);
         let mut hasher = DefaultHasher::new();

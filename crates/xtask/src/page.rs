@@ -1,5 +1,5 @@
-//! Makes the page's assets from its source. They are committed, so that the product builds without Node; a test of
-//! `conclave-page` makes them again and compares.
+//! Builds the web page's assets from its source. The assets are committed, so that Conclave builds without Node. A test
+//! in `conclave-page` rebuilds and compares them.
 
 use std::fs;
 use std::process::{Command, ExitCode};
@@ -18,7 +18,7 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let (source, assets) = (cargo.root().join(SOURCE), cargo.root().join(ASSETS));
     let program = fs::read_to_string(source.join("build.mjs"))?;
     let mut node = Command::new("node");
-    // A module given as text finds its packages where it runs.
+    // A module passed with `--eval` resolves its packages from the working directory.
     node.args(["--input-type=module", "--eval", &program, "--"]).args([&source, &assets]).current_dir(packages);
     let status = node.status().context("cannot run node")?;
     ensure!(status.success(), "the page cannot be made: {status}");

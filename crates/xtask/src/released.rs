@@ -1,7 +1,7 @@
-//! `cargo xtask released`: the first released version, built once from the history and kept beside the target directory.
+//! `cargo xtask released`: builds the first release from git history and caches it next to the target directory.
 //!
-//! The suite `upgrade` begins with it, and benchmarks compare with it. It shares the third-party crates with the present
-//! version, RocksDB among them, so it takes minutes once that is built.
+//! The `upgrade` suite starts from that version, and benchmarks compare with it. It shares third-party crates,
+//! including RocksDB, with the current version, so it takes only minutes once those are built.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -10,12 +10,12 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cargo::Cargo;
 
-/// Version 0.1.0.
+/// The commit of version 0.1.0.
 const COMMIT: &str = "9601a63";
-/// How the suite finds it.
+/// Environment variable that gives the suite the path of the released binary.
 pub const VARIABLE: &str = "CONCLAVE_RELEASED_BIN";
 
-/// The binary, if it was built before.
+/// Returns the path of the released binary, if it has been built.
 pub fn found(cargo: &Cargo) -> Option<PathBuf> {
     Some(binary(cargo)).filter(|binary| binary.is_file())
 }

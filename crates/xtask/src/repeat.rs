@@ -1,6 +1,6 @@
-//! `cargo xtask repeat`: builds once and runs one suite again and again, to find out whether it fails now and then.
+//! `cargo xtask repeat`: builds once and runs one suite repeatedly, to find flaky tests.
 //!
-//! Each run is what the test command does with the suite. The first failure ends the task; the output of that run stays in a
+//! Each run is the same as in `cargo xtask test`. The task stops at the first failure and keeps that run's output in a
 //! file.
 
 use std::fs::{self, File};
@@ -19,29 +19,29 @@ use crate::test_run::{Binaries, PROCESS_SUITE_LIMIT, equipment, reason, test_com
 
 const USAGE: &str = "repeat <suite> [--times N] [filter]";
 const DEFAULT_TIMES: u64 = 10;
-/// Suites that start the build with faults.
+/// Suites that need the fault-injection binary.
 const WITH_FAULTS: [&str; 3] = ["crash_matrix", "mutation_targets", "slow_disk"];
 
-/// What was asked for.
+/// The parsed command-line arguments.
 #[derive(Debug, PartialEq, Eq)]
 struct Wanted {
     suite: String,
     times: u64,
-    /// Parts of tests' names.
+    /// Substrings that select tests by name.
     filters: Vec<String>,
 }
 
-/// What one run came to.
+/// Result of one run.
 struct Run {
     end: End,
     tally: Tally,
     took: Duration,
 }
 
-/// Prints a line for each run.
+/// Runs the suite repeatedly and prints one line per run.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let wanted = Wanted::parse(arguments)?;
-    // In this order, see `test_run::run`.
+    // Build the fault-injection binary first, because both builds use the same path; see `test_run::run`.
     let needs_faults = WITH_FAULTS.contains(&wanted.suite.as_str());
     let faults = if needs_faults { Some(mutations::build_faults(cargo)?) } else { None };
     let (product, suite) = cargo.build_suite(&wanted.suite)?;

@@ -1,4 +1,4 @@
-//! The long runs that are reported: which suite, which of its sizes, and how long it may take.
+//! Defines the long runs that write reports: the suite, size and time limit of each.
 
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -8,18 +8,18 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::cargo::{Cargo, SUITES};
 use crate::long_run::{self, LongRun};
 
-/// A suite whose size is a number that is typed.
+/// A suite whose size is set by a number on the command line.
 struct Suite {
-    /// The task, and the title of the report.
+    /// Name of the task and title of its report.
     title: &'static str,
     flag: &'static str,
-    /// What the suite reads its size from.
+    /// Environment variable from which the suite reads its size.
     variable: &'static str,
-    /// The size of the report that is asked for with a release.
+    /// Default size, which is the size required for a release.
     default: u64,
     target: &'static str,
     test: &'static str,
-    /// The time that one of what is counted may take, beside other work on two cores.
+    /// Time allowed per unit of size, such as one power cut, on a busy two-core machine.
     each: Duration,
 }
 
@@ -53,9 +53,9 @@ pub fn damage(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     run(cargo, &DAMAGE, arguments)
 }
 
-/// Minutes of the report that is asked for with a release.
+/// Default length of a torture run in minutes, which is the length required for a release.
 const TORTURE_MINUTES: u64 = 20;
-/// What a torture takes beside its minutes: to start, to read everything back, to judge it.
+/// Extra time allowed for a torture run to start, read all data back and check it.
 const AROUND_TORTURE: Duration = Duration::from_secs(600);
 
 /// `cargo xtask torture --minutes N --seed S`
@@ -78,15 +78,15 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
-/// Minutes of the report on hostile inputs, for all targets together.
+/// Default length of a fuzz run in minutes, for all targets together.
 const FUZZ_MINUTES: u64 = 10;
-/// What the inputs take beside their minutes: the last ones of a target, and workers that are waited for in vain.
+/// Extra time allowed for a fuzz run to finish each target's last inputs and to wait for hung workers.
 const AROUND_FUZZ: Duration = Duration::from_secs(600);
 
 /// `cargo xtask fuzz --minutes N --seed S`
 pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = minutes_and_seed(FUZZ_MINUTES, arguments)?;
-    // The test command has tried the inputs of small seeds already.
+    // Default to a time-based seed, because the normal tests already cover small seeds.
     let seed = seed.map_or_else(time_as_seed, Ok)?;
     let lasts = Duration::from_secs(minutes * 60);
     let run = LongRun {
@@ -107,7 +107,7 @@ fn time_as_seed() -> Result<u64> {
     seconds.parse().with_context(|| format!("{seconds}: not a time"))
 }
 
-/// The seed is the run's own choice unless it is given.
+/// Parses `--minutes` and `--seed`. Without a seed, the run chooses its own.
 fn minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u64>)> {
     let (mut minutes, mut seed) = (minutes, None);
     let mut rest = arguments;
@@ -140,7 +140,7 @@ fn run(cargo: &Cargo, suite: &Suite, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
-/// The number behind a flag, the only one that may be given.
+/// Parses the number after `flag`, which is the only argument allowed.
 pub fn number(flag: &str, default: u64, arguments: &[String]) -> Result<u64> {
     let number = match arguments {
         [] => default,

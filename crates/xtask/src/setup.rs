@@ -1,34 +1,33 @@
-//! Brings the machine to the point where the workspace builds.
+//! Installs the system packages needed to build and test the workspace.
 //!
-//! RocksDB needs a C++ compiler and, for its bindings, libclang. ccache is wanted, not needed: with it a second target
-//! directory gets the C++ in a minute instead of many. The suites that cut networks, disks and clocks use tools of the
-//! system; without them those tests are skipped. So are those that look at the page where there is no Chromium, and all that
-//! need Node where there is none: it is not installed here (see [`crate::packages`] for what runs on it). What the comparison measures beside ours is installed for
-//! it alone.
+//! RocksDB needs a C++ compiler, and libclang for its bindings. ccache is optional; it cuts the C++ build for a second
+//! target directory to about a minute. Suites that inject network, disk and clock faults use system tools and are
+//! skipped without them. Tests that need Chromium or Node are likewise skipped if those are missing; Node is not
+//! installed here (see [`crate::packages`]). Systems for benchmark comparisons are installed only for those benchmarks.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// The compilers that every build uses when ccache is there. Cargo builds RocksDB anew when these strings change, so
-/// they are written once, here.
+/// The compilers that every build uses if ccache is installed. Cargo rebuilds RocksDB when these strings change, so
+/// they are defined only here.
 const CACHED_COMPILERS: [(&str, &str); 2] = [("CC", "ccache cc"), ("CXX", "ccache c++")];
 
-/// What a task is about to do.
+/// The kind of task to prepare for, which determines the packages needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Build without RocksDB.
     Trial,
     Build,
-    /// Build, break what the product stands on, and look at it from outside.
+    /// Build and run the suites that inject system faults and inspect Conclave with external tools.
     Faults,
-    /// Build, and measure ours beside RabbitMQ.
+    /// Build and compare Conclave with RabbitMQ.
     RabbitMq,
 }
 
 impl Purpose {
-    /// Whether who has this purpose needs what serves another.
+    /// True if this purpose also needs the packages of `other`.
     fn includes(self, other: Purpose) -> bool {
         match other {
             Purpose::Trial => true,
@@ -38,7 +37,7 @@ impl Purpose {
     }
 }
 
-/// Something that is used, the Debian package that brings it, what for, and whether one can do without.
+/// A system dependency: its Debian package, the purpose that needs it, and whether it is required.
 struct Need {
     what: &'static str,
     package: &'static str,
@@ -70,25 +69,26 @@ const NEEDS: [Need; 12] = [
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
 ];
 
-/// Packages that bring services, which nobody here asked for, and the names of those.
+/// Packages that install unwanted services, with the names of those services.
 const SERVICES: [(&str, &str); 2] =
     [("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"), ("prometheus", "prometheus")];
-/// Says no to every service that a package wants to start; the file is asked by whoever installs one.
+/// Policy script that dpkg consults before it starts a service. It is used here to deny all starts.
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 
-/// How packages can be installed here.
+/// The way packages can be installed on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Installer {
     Root,
-    /// `sudo` that asks no password.
+    /// Through `sudo`, which needs no password.
     Sudo,
-    /// A person has to type the command.
+    /// The user has to run the install command.
     Person,
-    /// Not a Debian: we know the needs, not the package names.
+    /// Not a Debian system, so the package names are unknown.
     NoApt,
 }
 
-/// Installs what is missing where that is allowed; otherwise says exactly what to type, and fails if it is required.
+/// Installs missing packages if permitted, and otherwise prints the command to run. Fails if a required one is still
+/// missing.
 pub fn run(purpose: Purpose) -> Result<()> {
     let missing: Vec<&Need> = NEEDS.iter().filter(|need| purpose.includes(need.purpose) && !(need.is_here)()).collect();
     if missing.is_empty() {
@@ -122,7 +122,7 @@ pub fn run(purpose: Purpose) -> Result<()> {
     Ok(())
 }
 
-/// What `CC` and `CXX` are for every build. A person's own choice of a compiler wins.
+/// Returns the `CC` and `CXX` settings for every build. Variables that the user has set are left alone.
 pub fn compilers() -> Vec<(&'static str, &'static str)> {
     if !on_path("ccache") {
         return Vec::new();
@@ -162,8 +162,7 @@ fn apt_commands(installer: Installer, packages: &[&str]) -> Vec<String> {
     vec![format!("{prefix}apt-get update"), install]
 }
 
-/// An installation that starts no service, now or when the machine starts. A policy that is there already stays, and
-/// decides.
+/// Wraps an install command so that it starts no service, now or at boot. An existing policy script is left in charge.
 fn without(services: &str, prefix: &str, install: &str) -> String {
     format!(
         "(made=; test -e {POLICY} || made=yes; \
@@ -186,13 +185,13 @@ fn shell(command: &str) -> Result<()> {
     Ok(())
 }
 
-/// Tools of the administrator are not on everybody's path, and here all the same.
+/// True if `program` is on `PATH` or in an sbin folder, which is not always on `PATH`.
 pub fn on_path(program: &str) -> bool {
     let administrators = ["/usr/sbin", "/sbin"].map(PathBuf::from);
     find(program, &administrators).is_some()
 }
 
-/// A program on the path, or in one of some more folders.
+/// Finds a program on `PATH` or in the folders `more`.
 pub fn find(program: &str, more: &[PathBuf]) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
@@ -201,7 +200,8 @@ pub fn find(program: &str, more: &[PathBuf]) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// Looks where RocksDB's bindings generator looks: the named folder, then the usual library folders.
+/// Searches for libclang where RocksDB's bindings generator does: in `LIBCLANG_PATH`, then in the usual library
+/// folders.
 fn has_libclang() -> bool {
     let named = std::env::var_os("LIBCLANG_PATH").map(PathBuf::from);
     let usual = ["/usr/lib", "/usr/lib64", "/usr/local/lib", "/usr/local/lib64", "/lib"].map(PathBuf::from);
@@ -209,7 +209,7 @@ fn has_libclang() -> bool {
     named.into_iter().chain(usual).chain(deeper).any(|folder| holds_libclang(&folder))
 }
 
-/// The protos that everybody imports are a package of their own.
+/// True if protoc and the well-known protos, which are a separate package, are installed.
 fn has_protoc() -> bool {
     let mut protoc = Command::new("protoc");
     protoc.args(["--descriptor_set_out=/dev/null", "google/protobuf/timestamp.proto"]);

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: builds the simulation and plays seeds.
+//! `cargo xtask sim`: builds the simulation and runs seeds.
 
 use std::process::{Command, ExitCode};
 
@@ -7,13 +7,13 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::long_run::{REPORTS, commit, printed};
 
-/// Where the ledger is kept, among the reports.
+/// File in the reports folder that logs one line per sweep.
 const LEDGER: &str = "simulation-ledger.md";
-/// What the ledger's line begins with.
+/// Environment variable with the date and commit for the sweep's line in the ledger.
 const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 
-/// Plays one seed (`--seed`), plants bugs (`--mutations`), lets leases end (`--expiries`), or plays many seeds for the
-/// ledger. Arguments go to the simulation, which explains them.
+/// Runs one seed (`--seed`), injected bugs (`--mutations`), lease expiries (`--expiries`), or by default a sweep that
+/// is added to the ledger. The arguments are passed to the simulation, whose usage text explains them.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let built = cargo.simulation("build").status().context("cannot run cargo")?;
     if !built.success() {

@@ -1,13 +1,13 @@
-//! Names files that grow past the size at which a seam is worth looking for. A hint, not a rule.
+//! Lists source files that are long enough to consider splitting. This is a hint, not a rule.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-/// Lines of a source file above which it is named.
+/// Files with more lines than this are listed.
 const LONG_FILE_LINES: usize = 500;
 
-/// Long Rust and protobuf files under `root`, with their lines, longest first.
+/// Returns the long Rust and protobuf files under `root` with their line counts, longest first.
 pub fn long_files(root: &Path) -> Result<Vec<(PathBuf, usize)>> {
     let mut long = Vec::new();
     for file in files_under(root, &["rs", "proto"])? {
@@ -20,7 +20,7 @@ pub fn long_files(root: &Path) -> Result<Vec<(PathBuf, usize)>> {
     Ok(long)
 }
 
-/// Files with one of these extensions, without build output, data and hidden folders.
+/// Returns the files with one of these extensions, skipping build output, data and hidden folders.
 pub fn files_under(root: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
     let (mut files, mut folders) = (Vec::new(), vec![root.to_owned()]);
     while let Some(folder) = folders.pop() {

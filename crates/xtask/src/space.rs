@@ -1,7 +1,7 @@
-//! Room on the disk that holds the target directory.
+//! Checks the free space on the target directory's disk before a build.
 //!
-//! Every build leaves something there and nobody looks; a full disk then shows as a compiler that crashes after an hour.
-//! So it is looked at first: what only saves time goes where room is short, and too little is said before anything is built.
+//! Build output accumulates unnoticed, and a full disk shows up as a compiler crash an hour later. If space is low,
+//! incremental compilation caches are deleted. If it is still too low, the task fails before it builds anything.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// What a cold build of everything and its tests take, about twice.
+/// Free space above which nothing is deleted: about twice the size of a cold build with all tests.
 const ENOUGH_BYTES: u64 = 40 << 30;
-/// With less a build that finds most of its work done may fail, too.
+/// Minimum free space. With less, even a mostly cached build may fail.
 const LEAST_BYTES: u64 = 8 << 30;
 
-/// Makes room for a build in these target directories, if there is little, or says that there is too little.
+/// Deletes the incremental caches of these target directories if space is low. Fails if too little space remains.
 pub fn make(targets: &[&Path]) -> Result<()> {
     let Some(first) = targets.first() else { return Ok(()) };
     if available_bytes(first)? >= ENOUGH_BYTES {
@@ -31,7 +31,7 @@ pub fn make(targets: &[&Path]) -> Result<()> {
     Ok(())
 }
 
-/// What the compiler keeps of our crates from build to build.
+/// Returns the incremental compilation cache folders of a target directory.
 fn compilers_memory(target: &Path) -> Vec<PathBuf> {
     let profiles = fs::read_dir(target).into_iter().flatten().flatten();
     profiles.map(|profile| profile.path().join("incremental")).filter(|folder| folder.is_dir()).collect()

@@ -1,7 +1,7 @@
-//! How many tests passed, failed and were skipped, read from what test executables print.
+//! Counts passed, failed and skipped tests from the output of test executables.
 //!
-//! The test harness knows no test that decides to skip itself: such a one passes, and says in a line of its own that it
-//! did not run. It counts as skipped alone.
+//! Rust's test harness cannot skip a test at run time. A test that skips itself therefore passes and prints a
+//! `skipped:` line, and is counted here only as skipped.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -15,10 +15,10 @@ pub struct Tally {
 
 impl Tally {
     pub const ONE_PASSED: Tally = Tally { passed: 1, failed: 0, skipped: 0 };
-    /// Something that should have run and did not counts as one failed test.
+    /// A step that should have run but did not counts as one failed test.
     pub const ONE_FAILED: Tally = Tally { passed: 0, failed: 1, skipped: 0 };
 
-    /// Reads `test result: ok. 3 passed; 0 failed; 0 ignored; …`; any other line is none.
+    /// Parses `test result: ok. 3 passed; 0 failed; 0 ignored; …`. Returns `None` for any other line.
     pub fn from_result_line(line: &str) -> Option<Tally> {
         let counts = line.trim().strip_prefix("test result: ")?.split_once(". ")?.1;
         let count =
@@ -26,7 +26,7 @@ impl Tally {
         Some(Tally { passed: count("passed")?, failed: count("failed")?, skipped: 0 })
     }
 
-    /// Reads `3 passed, 0 failed`, which `, 1 skipped` may follow; any other line is none.
+    /// Parses `3 passed, 0 failed`, optionally followed by `, 1 skipped`. Returns `None` for any other line.
     pub fn from_closing_line(line: &str) -> Option<Tally> {
         let mut counts = line.trim().split(", ");
         let mut count = |what: &str| counts.next().map(|part| part.strip_suffix(what)?.trim().parse::<u64>().ok());
@@ -34,12 +34,12 @@ impl Tally {
         Some(Tally { passed, failed, skipped: count("skipped").unwrap_or(Some(0))? })
     }
 
-    /// Whether a line is `skipped: <test>: <reason>`.
+    /// True if the line has the form `skipped: <test>: <reason>`.
     pub fn is_skipped_line(line: &str) -> bool {
         line.strip_prefix("skipped: ").is_some_and(|rest| rest.contains(": "))
     }
 
-    /// So many of the passed tests did not run.
+    /// Reclassifies `tests` passed tests as skipped.
     pub fn skip(&mut self, tests: u64) {
         let tests = tests.min(self.passed);
         self.passed -= tests;
@@ -55,7 +55,7 @@ impl AddAssign for Tally {
     }
 }
 
-/// The line that CI reads: alone, nothing before or after it.
+/// Formats the summary line that CI parses. Nothing else may be printed on that line.
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} passed, {} failed", self.passed, self.failed)?;

@@ -1,8 +1,8 @@
-//! Runs every test of the workspace, the quick ones first, and counts them.
+//! Runs and counts every test in the workspace, the quick ones first.
 //!
-//! The pure crates come first because they answer in seconds while RocksDB takes many minutes to build. Everything else
-//! is built once, in one selection, and each executable is then run by itself, so that one that hangs is stopped and
-//! named and the others still have their say.
+//! The pure crates come first, because they finish in seconds while RocksDB takes many minutes to build. Everything
+//! else is built once. Each test executable then runs separately, so that a hung one is stopped and reported without
+//! blocking the others.
 
 mod acceptance;
 
@@ -18,28 +18,28 @@ use crate::packages::Pins;
 use crate::tally::Tally;
 use crate::{clients, layering, packages, released};
 
-/// The whole run. CI gives up after 90 minutes; stopping before it does leaves a readable result.
+/// Time limit for the whole run. CI times out after 90 minutes; stopping earlier leaves a readable result.
 const RUN_LIMIT: Duration = Duration::from_secs(80 * 60);
-/// A cold build of everything on two cores takes about half of this.
+/// Time limit for a build. A cold build of everything on two cores takes about half as long.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
-/// The pure crates, with their few dependencies.
+/// Time limit for building and testing the pure crates, which have few dependencies.
 const PURE_LIMIT: Duration = Duration::from_secs(10 * 60);
-/// One executable of a crate's own tests.
+/// Time limit for one of a crate's test executables.
 const EXECUTABLE_LIMIT: Duration = Duration::from_secs(5 * 60);
-/// One executable that starts, kills and restarts real processes.
+/// Time limit for one test executable that starts, kills and restarts real processes.
 pub const PROCESS_SUITE_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// The simulation is built apart, all that it uses with it: about 10 minutes cold.
+/// Time limit for building the simulation, which rebuilds all its dependencies: about 10 minutes cold.
 const SIMULATION_BUILD_LIMIT: Duration = Duration::from_secs(30 * 60);
 const SIMULATION_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// Simulated minutes of one seed each; other numbers than those of the long runs would find no more.
+/// Seeds to simulate, for one minute each. Using different seeds than the long runs would not find more bugs.
 const SEEDS: &str = "0..50";
-/// Whether a seed does the same every time.
+/// Seeds that run twice to check that the simulation is deterministic.
 const SEEDS_TWICE: &str = "50..70";
-/// Leases that are made to end while leaders are killed.
+/// Number of lease expiries to force while leaders are being killed.
 const EXPIRIES: &str = "2000";
-/// One acceptance kit.
+/// Time limit for one external acceptance test program.
 const KIT_LIMIT: Duration = Duration::from_secs(10 * 60);
-/// All examples in the documentation.
+/// Time limit for all doctests.
 const DOC_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// The package whose tests start real processes.
@@ -47,14 +47,14 @@ const PROCESS_SUITES: &str = "conclave-tests";
 
 struct Run<'a> {
     cargo: &'a Cargo,
-    /// Given to each test executable: usually nothing, or part of a test's name.
+    /// Test name filters passed to each test executable; usually empty.
     filters: &'a [String],
     deadline: Instant,
     tally: Tally,
     failures: Vec<String>,
 }
 
-/// Runs all tests whose names contain a filter; all of them when there is none.
+/// Runs the tests whose names contain one of the filters, or all tests if there is no filter.
 pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     let deadline = Instant::now() + RUN_LIMIT;
     cargo.make_room()?;
@@ -62,7 +62,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     run.layering()?;
     run.pure_crates()?;
     run.simulation()?;
-    // In this order: both put the binary at the same path, and what stays there is the product.
+    // Both builds write the binary to the same path, so build the normal binary last.
     if let Some(faults) = run.build(Build::Faults)?
         && let Some(product) = run.build(Build::Product)?
     {
@@ -78,7 +78,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
 }
 
 impl Run<'_> {
-    /// Counted as one test: cheap, and a wrong edge is easiest to undo at once.
+    /// Runs the layering check, counted as one test. It is cheap, and a wrong dependency is easiest to undo early.
     fn layering(&mut self) -> Result<()> {
         let violations = layering::check(self.cargo)?;
         for violation in &violations {
@@ -99,7 +99,8 @@ impl Run<'_> {
         self.counted("the pure crates", command, PURE_LIMIT)
     }
 
-    /// Its own tests, then [`SEEDS`] seeds, some of them twice, and leases that end. Before all that needs RocksDB, which it never builds.
+    /// Runs the simulation's own tests, then [`SEEDS`], the determinism check and the lease expiry run. It does not
+    /// need RocksDB, so it runs before that is built.
     fn simulation(&mut self) -> Result<()> {
         let mut command = self.cargo.simulation("test");
         command.arg("--").args(self.filters);
@@ -123,7 +124,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Builds in one go; none when something does not build. A faults build is set aside.
+    /// Builds a variant with one cargo call; returns `None` if that fails. A fault-injection binary is copied to its
+    /// own name.
     fn build(&mut self, build: Build) -> Result<Option<Artifacts>> {
         println!("== building {}", if build == Build::Faults { "for faults" } else { "the product and all tests" });
         let mut messages = String::new();
@@ -158,7 +160,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The kits, where a variable names their folder and no part of the tests is asked for.
+    /// Runs the acceptance kits, if their folder is set in the environment and there is no test filter.
     fn acceptance(&mut self, product: &Artifacts) -> Result<()> {
         let (Some(folder), Some(binary)) = (std::env::var_os(acceptance::VARIABLE), product.binary("conclave")) else {
             return Ok(());
@@ -179,7 +181,7 @@ impl Run<'_> {
         self.counted("examples in the documentation", command, DOC_LIMIT)
     }
 
-    /// Runs `command`, shows what it prints and adds up the results in it.
+    /// Runs `command`, prints its output, and adds its test results to the totals.
     fn counted(&mut self, name: &str, command: Command, limit: Duration) -> Result<()> {
         self.counted_by(Tally::from_result_line, name, command, limit)
     }
@@ -201,7 +203,7 @@ impl Run<'_> {
             skipped += u64::from(Tally::is_skipped_line(line));
         })?;
         tally.skip(skipped);
-        // A crash, or the end of its time, leaves no result line; it must not look like success.
+        // A crash or timeout prints no result line, but must still count as a failure.
         if !end.is_success() && tally.failed == 0 {
             tally += Tally::ONE_FAILED;
         }
@@ -222,8 +224,8 @@ impl Run<'_> {
     }
 }
 
-/// What suites use beside the product: packages, programs in other languages, the first release. Each has the variable that
-/// tests find it by.
+/// Prepares the suites' external dependencies: packages, clients in other languages, and the first release. Returns
+/// each path with the environment variable that passes it to the tests.
 pub fn equipment(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     let found = |pins: &Pins| Some((pins.variable, pins.found(cargo.root(), &cargo.tools())?));
     let mut equipment: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
@@ -235,15 +237,15 @@ pub fn equipment(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     equipment
 }
 
-/// What suites start.
+/// Paths of the `conclave` binaries that the suites start.
 #[derive(Debug, Clone, Copy)]
 pub struct Binaries<'a> {
     pub product: Option<&'a Path>,
-    /// The one with crash points and planted bugs.
+    /// The binary with crash points and injectable bugs.
     pub faults: Option<&'a Path>,
 }
 
-/// Runs a test executable, or those of its tests whose names contain a filter.
+/// Returns the command that runs a test executable with the given test name filters.
 pub fn test_command(test: &TestExecutable, binaries: Binaries<'_>, filters: &[String]) -> Command {
     let mut command = Command::new(&test.path);
     command.args(filters).current_dir(&test.package_root).stdin(Stdio::null());
@@ -254,7 +256,7 @@ pub fn test_command(test: &TestExecutable, binaries: Binaries<'_>, filters: &[St
     command
 }
 
-/// How a process ended, in parentheses.
+/// Describes in parentheses how a process ended.
 pub fn reason(end: End) -> String {
     match end {
         End::Exited(status) => format!("({status})"),

@@ -1,6 +1,6 @@
-//! The workspace and what it depends on, as a graph of package names.
+//! The dependency graph of the workspace, by package name.
 //!
-//! Versions of one package are one node: no rule tells them apart.
+//! All versions of a package are one node, because no rule distinguishes them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,7 +21,7 @@ pub struct Graph {
 }
 
 impl Graph {
-    /// Reads what `cargo metadata` writes.
+    /// Builds the graph from the output of `cargo metadata`.
     pub fn from_metadata(metadata: &Value) -> Result<Graph> {
         let names: BTreeMap<&str, &str> = list(&metadata["packages"])
             .filter_map(|package| Some((package["id"].as_str()?, package["name"].as_str()?)))
@@ -64,12 +64,13 @@ impl Graph {
         self.members.contains(name)
     }
 
-    /// What `name` itself declares.
+    /// Returns the direct dependencies of `name`.
     pub fn dependencies(&self, name: &str) -> impl Iterator<Item = &(String, Kind)> {
         self.edges.get(name).into_iter().flatten()
     }
 
-    /// A shortest way from `from` to `to`: a first step of one of `first` kinds, normal ones after it.
+    /// Returns a shortest dependency path from `from` to `to`. The first edge must be of a kind in `first`; the rest
+    /// must be normal dependencies.
     pub fn path(&self, from: &str, to: &str, first: &[Kind]) -> Option<Vec<String>> {
         let mut came_from: BTreeMap<String, String> = BTreeMap::new();
         let mut queue = VecDeque::from([from.to_owned()]);

@@ -1,16 +1,16 @@
-//! The rules: who may depend on whom, and who may name which library.
+//! The layering rules: which crates may depend on each other, and which may use each library.
 
 /// Crates without async runtime, gRPC, database, clock or randomness.
 pub const PURE: [&str; 3] = ["conclave-types", "conclave-room", "conclave-placement"];
 
-/// What would bring one of those into a pure crate.
+/// Libraries that pure crates must not depend on, even indirectly.
 pub const FORBIDDEN_IN_PURE: [&str; 9] =
     ["tokio", "futures-executor", "tonic", "prost", "hyper", "openraft", "librocksdb-sys", "getrandom", "chrono"];
 
-/// The C++ store: what the crates below never link.
+/// The RocksDB C++ library, which pure and simulated crates must not link.
 pub const STORE: &str = "librocksdb-sys";
 
-/// Crates that run under simulated time and network, where threads of a C++ library cannot follow.
+/// Crates that run in the simulation, which cannot control the threads of a C++ library.
 pub const SIMULATED: [&str; 22] = [
     "conclave-types",
     "conclave-network",
@@ -42,7 +42,7 @@ pub const STATE_MACHINE: &str = "conclave-room";
 /// Crates that link neither the state machine nor the log's codec, so that a change there does not rebuild them.
 pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gateway"];
 
-/// Which of our crates each crate may use. From the inside out; a crate that is not here may not exist.
+/// The workspace crates that each crate may depend on, innermost first. Every crate must be listed here or in `BESIDE`.
 pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
@@ -130,7 +130,7 @@ pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-xtask", &[]),
 ];
 
-/// Crates that nothing shipped depends on: they may use any other.
+/// Test and benchmark crates. No shipped crate depends on them, so they may use any other crate.
 pub const BESIDE: [&str; 7] = [
     "conclave-testkit",
     "conclave-fuzz",
@@ -141,7 +141,7 @@ pub const BESIDE: [&str; 7] = [
     "conclave-bench-compare",
 ];
 
-/// Libraries that one crate tames for all others, so that an upgrade touches one crate.
+/// Libraries that only the listed crates may depend on directly, so that an upgrade stays local.
 pub const OWNED: [(&str, &[&str]); 22] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
@@ -149,7 +149,7 @@ pub const OWNED: [(&str, &[&str]); 22] = [
     ("openraft-rt", &["conclave-raft"]),
     ("openraft-rt-tokio", &["conclave-raft"]),
     ("hashring", &["conclave-placement"]),
-    // The process-level suites forge tokens by hand, which `conclave-auth` must not help them with.
+    // The process-level suites forge tokens by hand, independently of `conclave-auth`.
     ("jsonwebtoken", &["conclave-auth", "conclave-tests"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),
@@ -157,7 +157,7 @@ pub const OWNED: [(&str, &[&str]); 22] = [
     ("yrs", &["conclave-document"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),
-    // The suites hold a collector against what is sent.
+    // The suites run a collector to check the exported telemetry.
     ("opentelemetry-proto", &["conclave-telemetry", "conclave-tests"]),
     ("opentelemetry_sdk", &["conclave-telemetry"]),
     ("tracing-opentelemetry", &["conclave-telemetry"]),
@@ -165,7 +165,7 @@ pub const OWNED: [(&str, &[&str]); 22] = [
     ("tokio-tungstenite", &["conclave-gateway", "conclave-bench-compare"]),
     ("turmoil", &["conclave-simulation"]),
     ("mad-turmoil", &["conclave-simulation"]),
-    // Clients of what we are compared with.
+    // Client libraries of the systems that the benchmarks compare with.
     ("async-nats", &["conclave-bench-compare"]),
     ("lapin", &["conclave-bench-compare"]),
 ];

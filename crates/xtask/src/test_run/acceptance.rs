@@ -1,17 +1,18 @@
-//! Acceptance kits: programs from outside the project that decide whether something keeps its promises.
+//! Runs acceptance kits: external test programs that check Conclave's guarantees.
 //!
-//! Each is a folder with a `run.py`, whose last line is `N passed, N failed`, and `, N skipped` if any was.
+//! Each kit is a folder with a `run.py` whose last output line is `N passed, N failed`, followed by `, N skipped` if
+//! any test was skipped.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Names the folder that the kits are in. Without it none runs.
+/// Environment variable with the folder of the kits. If it is unset, no kit runs.
 pub const VARIABLE: &str = "CONCLAVE_ACCEPTANCE";
 
-/// The kits that the product has to pass.
+/// The kits that Conclave must pass.
 const KITS: [&str; 1] = ["released"];
 
-/// The command of each kit in `folder`, by its name.
+/// Returns the name and command of each kit in `folder`.
 pub fn commands(folder: &Path, product: &Path, source: &Path) -> Vec<(&'static str, Command)> {
     let command = |kit: &'static str| {
         let mut command = Command::new("python3");
