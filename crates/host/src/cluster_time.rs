@@ -1,8 +1,8 @@
-//! What time it is for the cluster, as one host may judge it: by which it believes signed claims.
+//! Estimates the cluster's time, which a host uses to check whether signed claims are still valid.
 //!
-//! One wall clock may jump by hours, and its host must go on serving. So the hosts' clocks decide together: the middle
-//! one of all that were heard lately, carried on by the monotonic clock, the host's own among them. With an even number
-//! either of the two in the middle may be right, and both count.
+//! A host must keep serving when one wall clock jumps by hours. The estimate is therefore the median of its own clock
+//! and all recently reported host clocks, each advanced by the monotonic clock. With an even number of clocks, both
+//! middle values are accepted.
 
 use std::sync::Arc;
 
@@ -21,13 +21,13 @@ impl ClusterTime {
         ClusterTime { own, hosts }
     }
 
-    /// Whether more than half of so many hosts were heard, this one among them. If not, nothing is refused for its time: a
-    /// host that hears nobody cannot tell a wrong clock of its own from everybody else's.
+    /// True if this host knows the clocks of a majority of `hosts`, counting its own. Otherwise no claim is rejected
+    /// for its time, because an isolated host cannot tell whether its own clock is the wrong one.
     pub fn may_judge(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }
 
-    /// The readings in the middle, earlier first; the same one twice if their number is odd.
+    /// Returns the two median clock readings, earlier first. They are equal if the number of readings is odd.
     pub fn middle(&self) -> [Timestamp; 2] {
         let mut readings = self.hosts.others();
         readings.push(self.own.wall());

@@ -1,9 +1,9 @@
-//! Documents of a shard that is led here: what may be pushed, what joins a reader, what is told of them.
+//! Document operations on a shard's leader: admitting updates, syncing readers, and describing documents.
 //!
-//! No document is ever opened to be written: an update is checked by its bytes and compared by its clocks, then it is
-//! proposed. Opening one merges what is stored, on the workers when that is more than a little.
+//! A push never loads the Yjs document: the update's encoding is validated, its clocks are compared with the
+//! document's, and it is proposed. Opening a document merges its stored data, on the worker pool unless it is small.
 //!
-//! Which paths are allowed is the callers' to check; what is here takes a path for granted.
+//! Callers must check access to the path; this module does not.
 
 mod admission;
 mod admitted;
@@ -52,7 +52,7 @@ pub fn was_pushed(
     Ok(outcome.is_some())
 }
 
-/// A request's state vector; empty bytes say that the client has nothing.
+/// Decodes a request's state vector. Empty bytes mean that the client has no content.
 pub fn vector(state_vector: &[u8]) -> Result<Clocks, Fault> {
     if state_vector.is_empty() {
         return Ok(Clocks::new());

@@ -1,7 +1,8 @@
-//! Events of a room on their way to listeners.
+//! Delivers a room's events to listeners.
 //!
-//! [`changes`] encodes what a log entry changed, and [`ephemeral`] encodes messages that are never stored. The [`hub`] holds
-//! both for listeners. A [`feed`] brings them to one listener: from storage first, and from the hub once it has caught up.
+//! [`changes`] encodes what a log entry changed, and [`ephemeral`] encodes messages that are never stored. The [`hub`]
+//! buffers both for listeners. A [`feed`] delivers them to one listener: first from storage, then from the hub once it
+//! has caught up.
 
 pub mod changes;
 pub mod ephemeral;

@@ -1,5 +1,4 @@
-//! The faults a host answers with. Their form and their codes are `conclave_proto::status`'s; here stands only what
-//! needs the host's own words.
+//! Builds the API errors that are specific to a host. The error type and codes are defined in `conclave_proto::status`.
 
 use std::time::Duration;
 
@@ -9,16 +8,16 @@ use conclave_types::RoomName;
 use tonic::Status;
 use tracing::error;
 
-/// When the client of an overloaded shard may come again: a few entries later.
+/// Retry delay suggested to clients of an overloaded shard: about the time of a few log entries.
 pub const OVERLOADED_RETRY: Duration = Duration::from_millis(100);
 
 pub fn room_not_found(name: &RoomName) -> Fault {
     Fault::new(ErrorReason::RoomNotFound, format!("room {name} does not exist"))
 }
 
-/// The state machine answered with an outcome of another operation: a bug.
+/// Logs and returns an internal error for an outcome that belongs to a different operation, which is a bug.
 pub fn other_outcome(operation: &'static str, outcome: &conclave_room::Outcome) -> Fault {
-    error!(operation, ?outcome, "an operation got the outcome of another");
+    error!(operation, ?outcome, "an operation returned the outcome of a different operation");
     Fault::internal(operation)
 }
 
@@ -26,7 +25,7 @@ pub fn storage() -> Fault {
     Fault::internal("storage")
 }
 
-/// What ended the client's side of a stream: a frame over its limit, bytes that are no frame, or a lost connection.
+/// Converts an error from reading a client's stream: an oversized frame, undecodable bytes, or a lost connection.
 pub fn inbound(status: &Status) -> Fault {
     match status.code() {
         tonic::Code::OutOfRange | tonic::Code::ResourceExhausted => {
@@ -39,8 +38,8 @@ pub fn inbound(status: &Status) -> Fault {
     }
 }
 
-/// A fault that says nothing of the request but that this leadership cannot serve it: the stream ends, and the gateway
-/// takes the frame elsewhere.
+/// True if the error means that this leader cannot serve, rather than that the request is bad. The stream then ends,
+/// and the gateway retries the frame elsewhere.
 pub fn ends_stream(fault: &Fault) -> bool {
     matches!(
         fault.reason,
@@ -54,7 +53,7 @@ pub fn ends_stream(fault: &Fault) -> bool {
     )
 }
 
-/// A stored item that was checked when it was sent can no longer be read: a bug or damage.
+/// Logs and returns an internal error for a stored item that no longer decodes, which means a bug or corruption.
 pub fn unreadable(reason: &conclave_proto::wire::Malformed) -> Fault {
     error!(%reason, "a stored item cannot be read");
     Fault::internal("item")

@@ -1,4 +1,4 @@
-//! Checks of fields that many requests have. Each fault names the field and its rule or limit.
+//! Validates fields that many requests share. Each error names the field and the rule or limit that it violates.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use conclave_types::limits::{
 
 use crate::faults::Fault;
 
-/// Metadata or annotations: few entries, short keys, bounded values.
+/// Checks the number of entries and the key and value sizes of metadata or annotations.
 pub fn labels(field: &'static str, labels: &BTreeMap<String, String>) -> Result<(), Fault> {
     if labels.len() > MAX_LABELS {
         return Err(Fault::too_large(field, MAX_LABELS, labels.len()));
@@ -30,13 +30,13 @@ pub fn labels(field: &'static str, labels: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-/// A request id, or none.
+/// Validates a request id. Returns `None` if it is empty.
 pub fn request_id(id: &str) -> Result<Option<Bytes>, Fault> {
     check_request_id(id)?;
     Ok((!id.is_empty()).then(|| Bytes::copy_from_slice(id.as_bytes())))
 }
 
-/// A page's size: the default for 0.
+/// Validates a page size; 0 selects the default.
 pub fn page_size(asked: u32) -> Result<usize, Fault> {
     match asked {
         0 => Ok(DEFAULT_PAGE_SIZE as usize),

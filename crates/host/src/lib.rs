@@ -1,11 +1,11 @@
-//! A room host: serves the shards that the cluster's table places on this node.
+//! The room host, which serves the shards that the cluster's table places on this node.
 //!
-//! Everything about rooms that needs an async runtime lives here. `conclave-room` decides what a command does, and
-//! `conclave-raft` replicates it. This crate must not know which engine it runs on, and spawns no threads.
+//! This crate holds all room logic that needs an async runtime. `conclave-room` decides what a command does, and
+//! `conclave-raft` replicates it. This crate must not depend on a particular storage engine, and spawns no threads.
 //!
-//! [`api`] takes calls and session frames, and passes each to the module of its kind of data. A write then goes through
-//! the [`shard`]: its proposer makes it part of a log entry, its machine applies it, and the outcome returns the same way.
-//! [`node`] puts all parts together.
+//! [`api`] receives calls and session frames, and passes each to the module for its kind of data. A write then goes
+//! through the [`shard`]: the proposer adds it to a log entry, the state machine applies it, and the outcome returns
+//! the same way. [`node`] wires all parts together.
 
 pub mod node;
 

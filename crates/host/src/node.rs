@@ -1,7 +1,8 @@
-//! One host: its store, its groups, its part in the cluster, and the listener that peers and gateways reach.
+//! Starts and stops one host: its store, its Raft groups, its cluster membership, and the listener for peers and
+//! gateways.
 //!
-//! Crash between any two lines: a replica is recorded durably before its group opens, so a restart finds every group
-//! that may have voted; groups open from the record without waiting for the metadata group.
+//! Crash safety: a replica is recorded durably before its group opens, so a restart finds every group that may have
+//! voted. Recorded groups open without waiting for the metadata group.
 
 pub(crate) mod admin;
 mod metrics;
@@ -45,23 +46,23 @@ use crate::shard::Shard;
 use crate::workers::{Blocking, Workers};
 use shards::{HeardHosts, ShardKeeper};
 
-/// Streams of one gateway connection: every session is one.
+/// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
-/// Flow-control windows: one slow stream does not hold up the others, and a connection holds little memory. A stream tells
-/// its sender each time half of its window is free again, which is a message of its own.
+/// HTTP/2 flow-control windows, sized so that one slow stream does not block the others and a connection buffers
+/// little. A stream sends a window update each time half of its window is free again.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Leaderships handed over at once during a drain. More would share the cores, and each would stand still for longer.
+/// Maximum concurrent leadership transfers during a drain. More would compete for CPU and pause each shard longer.
 const DRAIN_AT_ONCE: usize = 4;
-/// How long connections may take to end once the host stops; one that never speaks would hold it up for ever.
+/// Time that connections get to close once the host stops; without a limit, an idle connection would block the stop.
 const CLOSING_PATIENCE: Duration = Duration::from_secs(3);
-/// Groups stopped at once.
+/// Maximum number of Raft groups that are stopped concurrently.
 const STOP_AT_ONCE: usize = 64;
-/// Between rounds of a drain.
+/// Pause between two rounds of leadership transfers during a drain.
 const DRAIN_LOOK: Duration = Duration::from_millis(20);
-/// How long a drain tries before the host stops all the same.
+/// Time limit of a drain, after which the host stops anyway.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A host's own settings.
@@ -70,13 +71,13 @@ pub struct HostOptions {
     pub cluster: ClusterOptions,
     pub raft: RaftOptions,
     pub token: ClusterToken,
-    /// How long a document is edited before it becomes a version by itself; none for never.
+    /// Time from a document's first edit to its automatic version. `None` disables automatic versions.
     pub version_interval: Option<Duration>,
-    /// Where it counts; shared with whoever steps the log writer.
+    /// The host's metrics; shared with the thread that drives the log writer.
     pub instruments: Arc<HostInstruments>,
 }
 
-/// What a host stands on.
+/// The external resources that a host runs on.
 pub struct HostParts {
     pub folder: DataFolder,
     pub engine: Arc<dyn Engine>,
@@ -103,15 +104,15 @@ pub struct Host {
     transport: Arc<GrpcTransport>,
     admin: Arc<Admin>,
     tasks: TaskTracker,
-    /// Opens replicas as the table lists them.
+    /// Task that opens the replicas that the cluster's table assigns to this host.
     keeper: JoinHandle<()>,
     serve: CancellationToken,
     keep: CancellationToken,
 }
 
 impl Host {
-    /// Starts a host. `drive` gets the two halves of the log writer and must step them until they are closed, each where
-    /// it may block; it is called before anything is written.
+    /// Starts a host. `drive` receives the log writer and log syncer before anything is written. It must run each until
+    /// it is closed, on a thread that may block.
     pub async fn start(
         options: HostOptions,
         parts: HostParts,
@@ -174,7 +175,8 @@ impl Host {
         Ok(host)
     }
 
-    /// Set once the host cannot take part in the cluster; the process should stop with its message.
+    /// Returns a watch that is set once the host can no longer take part in the cluster. The process should then exit
+    /// with that error.
     pub fn failure(&self) -> watch::Receiver<Option<Arc<ClusterError>>> {
         self.cluster.failure()
     }
@@ -184,7 +186,7 @@ impl Host {
         self.cluster.table()
     }
 
-    /// What the host counts, for as long as it runs.
+    /// Returns a source of the host's metrics, which yields values while the host runs.
     pub fn figures(&self) -> Arc<dyn Source> {
         let admin = Arc::downgrade(&self.admin);
         Arc::new(move |figures: &mut Figures| {
@@ -200,12 +202,12 @@ impl Host {
         self.cluster.meta_group().into_iter().chain(shards.values().map(|shard| shard.group())).cloned().collect()
     }
 
-    /// Hands every leadership to another replica, as far as one is ready, and hands on what comes back meanwhile.
-    /// Sessions go on at the new leaders.
+    /// Transfers every leadership to another replica, where one is ready, including leaderships regained meanwhile.
+    /// Sessions resume at the new leaders.
     pub async fn drain(&self) {
         let meta = async {
             if let Some(group) = self.cluster.meta_group().filter(|group| has_other_voters(group)) {
-                // Not leading it, or nobody to give it to, is fine.
+                // Ignore errors: this host may not be the leader, or no other replica may be ready.
                 let _ = group.transfer_leader().await;
             }
         };
@@ -214,7 +216,8 @@ impl Host {
         }
     }
 
-    /// Goes round until nothing is led here but what nobody takes: an election may bring back what was given away.
+    /// Transfers shard leaderships in rounds until only untransferable ones remain, because an election may return a
+    /// leadership to this host.
     async fn drain_shards(&self) {
         let kept = Mutex::new(BTreeSet::new());
         loop {
@@ -230,12 +233,12 @@ impl Host {
             stream::iter(led)
                 .for_each_concurrent(DRAIN_AT_ONCE, |shard| async move {
                     if let Err(reason) = shard.transfer().await {
-                        info!(shard = shard.id().0, %reason, "leadership stays: no other replica takes it");
+                        info!(shard = shard.id().0, %reason, "leadership transfer failed; this host stays leader");
                         kept.lock().insert(shard.id());
                     }
                 })
                 .await;
-            // The shards learn of it a moment after their groups do.
+            // A shard notices the change of leader shortly after its Raft group does.
             tokio::time::sleep(DRAIN_LOOK).await;
         }
     }
@@ -244,12 +247,12 @@ impl Host {
     pub async fn stop(self) {
         self.keep.cancel();
         self.serve.cancel();
-        // First whoever opens replicas: it would open again what is stopped here. It ends by itself, or has panicked.
+        // Wait for the keeper first, or it would reopen the replicas stopped below. It exits by itself or has panicked.
         let _ = self.keeper.await;
         let shards: Vec<_> = std::mem::take(&mut *self.serving.shards.write()).into_values().collect();
         stream::iter(shards).for_each_concurrent(STOP_AT_ONCE, |shard| async move { shard.stop().await }).await;
         self.cluster.shutdown().await;
-        // Only now: until then a replica could still come.
+        // Stop the metadata replica only now, because the cluster task could have opened one until it shut down.
         if let Some(meta) = self.cluster.meta_group().cloned() {
             meta.shutdown().await;
         }
@@ -258,13 +261,13 @@ impl Host {
         self.tasks.wait().await;
     }
 
-    /// Serves peers, gateways and operators. `missing` is what the host lacks to be ready.
+    /// Serves peers, gateways and operators. `missing` holds the reason why the host is not ready, if any.
     fn spawn_server(&self, incoming: Incoming, raft: &Arc<RaftNode>, missing: watch::Receiver<Option<String>>) {
         let admin = Admin::clone(&self.admin);
         let pages = readiness::add_page(metrics::add_page(Routes::default(), admin.clone()), missing);
-        // Peers, the table and the operator get no limit that client load could use up.
+        // The peer, metadata and admin services share no concurrency limit with client traffic.
         let router = Server::builder()
-            // For the pages, which are fetched without HTTP/2.
+            // The metrics and readiness endpoints are fetched over HTTP/1.
             .accept_http1(true)
             .tcp_nodelay(true)
             .http2_keepalive_interval(Some(KEEPALIVE))
@@ -289,13 +292,13 @@ impl Host {
                         error!(%reason, "the internal listener failed");
                     }
                 }
-                () = patience => info!("connections that did not end by themselves are cut"),
+                () = patience => info!("closing connections that are still open after the shutdown timeout"),
             }
         });
     }
 }
 
-/// A host that is its whole cluster has nobody to wait for.
+/// True if the group has another voter. A single-host cluster has no target for a leadership transfer.
 fn has_other_voters(group: &Group) -> bool {
     group.status().voters.len() > 1
 }

@@ -18,7 +18,8 @@ impl<R: Message> Page<R> {
         Page { resources: Vec::new(), size, bytes: 0 }
     }
 
-    /// Adds the next resource. Returns false if it belongs on the next page; the first always fits, so a list goes on.
+    /// Adds the next resource, or returns false if the page is full. The first resource always fits, so paging makes
+    /// progress.
     pub fn add(&mut self, resource: R) -> bool {
         let bytes = self.bytes + resource.encoded_len();
         if !self.resources.is_empty() && (self.resources.len() >= self.size || bytes > MAX_PAGE_BYTES) {

@@ -1,14 +1,14 @@
-//! Presence: who is attached to the rooms of a shard now. Memory of the leadership, never on disk.
+//! Tracks presence: the participants currently attached to a shard's rooms. Kept in the leader's memory, never on disk.
 //!
-//! [`room`] holds the rules of one room, [`requests`] reads requests, [`lease`] is renewed by every frame; here are the
-//! rooms together, and the task that takes out whose lease is over and publishes changes to the hub. That task alone
-//! publishes, so watchers see changes in order; it sleeps until something is due and forever while nobody is attached.
+//! [`room`] holds the rules for one room, [`requests`] validates requests, and a [`lease`] is renewed by every frame.
+//! This module holds all rooms and the task that removes expired participants and publishes changes to the hub. Only
+//! that task publishes, so watchers see changes in order. It sleeps until work is due.
 //!
-//! A participant leaves when it or its session says so. A stream that breaks leaves the lease running: the session comes
-//! back within it, or the participant is taken out. A new leader knows nobody; gateways attach the participants of their
-//! sessions again, others come back with their next renewal.
+//! A participant leaves when it detaches or its session ends cleanly. After a broken stream, the session must resume
+//! before the lease expires, or the participant is removed. A new leader starts empty: gateways re-attach their
+//! sessions' participants, and other participants return with their next renewal.
 //!
-//! Bounds: participants of a room; a room is remembered only while somebody is attached, and a moment longer.
+//! The number of participants per room is limited. A room's state is dropped shortly after its last participant leaves.
 
 mod lease;
 mod requests;
@@ -39,13 +39,13 @@ use room::{Attached, Change, ChangeKind, RoomPresence};
 
 pub use requests::uid;
 
-/// The participants of a leadership.
+/// The participants of all rooms of a shard, held by its leader.
 pub struct Presence {
     time: Arc<ShardTime>,
     rooms: Mutex<Rooms>,
-    /// The leases that frames renew. Changed under the lock of `rooms`, read without it.
+    /// Each session's lease, which its frames renew. Modified under the `rooms` lock, read without it.
     sessions: RwLock<HashMap<SessionId, SessionLease>>,
-    /// Something is due earlier than the task knows.
+    /// Wakes the background task when work is due before its current deadline.
     due: Notify,
 }
 
@@ -57,14 +57,14 @@ struct SessionLease {
 #[derive(Default)]
 struct Rooms {
     rooms: HashMap<RoomUid, NamedRoom>,
-    /// When each room has something to do next.
+    /// The time at which each room next has work due.
     agenda: BTreeSet<(Timestamp, RoomUid)>,
 }
 
 struct NamedRoom {
     name: RoomName,
     presence: RoomPresence,
-    /// Where it stands in the agenda.
+    /// Time of this room's entry in `agenda`.
     next: Option<Timestamp>,
 }
 
@@ -94,7 +94,7 @@ impl Presence {
         })
     }
 
-    /// Takes out the participant that the request names.
+    /// Removes the participant that the request names.
     pub fn detach(
         &self,
         claims: &Claims,
@@ -113,7 +113,7 @@ impl Presence {
         Ok(v1::DetachParticipantResponse {})
     }
 
-    /// One page of who is attached, by name.
+    /// Returns one page of the attached participants, ordered by name.
     pub fn list(
         &self,
         room: RoomUid,
@@ -143,8 +143,8 @@ impl Presence {
         Ok(v1::ListParticipantsResponse { participants: page.resources, next_page_token })
     }
 
-    /// Who is attached as far as watchers were told, by name: with the changes that are published later a listener knows
-    /// who is there. Changes that are being published may be in it already.
+    /// Returns the participants as last published to watchers, ordered by name. Applying later events to this snapshot
+    /// gives the current state. It may already include changes that are being published.
     pub fn snapshot(&self, room: RoomUid, listener: Listener) -> Vec<v1::Participant> {
         let session = match listener {
             Listener::Session(session) => Some(session),
@@ -158,7 +158,7 @@ impl Presence {
         told.iter().map(|attached| participant(&name, attached)).collect()
     }
 
-    /// Who is attached under these names, and the names that nobody is attached under. A name given twice counts once.
+    /// Returns the participants attached under these names, and the names that are not attached. Duplicates count once.
     pub fn resolve(&self, room: RoomUid, names: &[String]) -> (Vec<Holder>, Vec<String>) {
         let now = self.time.stamp();
         let asked: BTreeSet<&String> = names.iter().collect();
@@ -173,8 +173,8 @@ impl Presence {
         (holders.into_values().collect(), missing)
     }
 
-    /// Keeps the lease of the participant of this uid and identity from running until the hold is dropped. None when
-    /// there is no such participant.
+    /// Keeps a participant's lease from expiring until the returned guard is dropped. Returns `None` if no participant
+    /// has this uid and identity.
     pub fn hold(&self, room: RoomUid, uid: ParticipantUid, identity: &ParticipantName) -> Option<Held> {
         let now = self.time.stamp();
         let held = self.look(room, now, |room| {
@@ -185,22 +185,22 @@ impl Presence {
         held.map(|lease| Held { lease, time: self.time.clone() })
     }
 
-    /// A sign of life of a session. Called for every frame: one look into a map, a reading of the steady clock, and the
-    /// time only when the last renewal is a moment ago.
+    /// Renews a session's lease. Called for every frame, so it costs one map lookup and one monotonic clock read; shard
+    /// time is read only if the last renewal is not very recent.
     pub fn renew(&self, session: SessionId) {
         if let Some(held) = self.sessions.read().get(&session) {
             held.lease.renew_coarsely(self.time.steady(), || self.time.stamp());
         }
     }
 
-    /// A session ended properly: its participant leaves at once.
+    /// Removes the participant of a session that ended cleanly.
     pub fn session_left(&self, session: SessionId) {
         let Some(room) = self.sessions.read().get(&session).map(|held| held.room) else { return };
         let now = self.time.stamp();
         self.change_known(room, |presence| presence.session_left(now, session));
     }
 
-    /// A room was deleted: nobody is in it, and nobody is told.
+    /// Drops the participants of a deleted room without notifying watchers.
     pub fn forget_room(&self, room: RoomUid) {
         let mut rooms = self.rooms.lock();
         if let Some(NamedRoom { next: Some(next), .. }) = rooms.rooms.remove(&room) {
@@ -209,7 +209,7 @@ impl Presence {
         self.sessions.write().retain(|_, held| held.room != room);
     }
 
-    /// Publishes what is due and returns when the next is.
+    /// Expires leases and publishes changes that are due. Returns the next deadline.
     fn publish_due(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         loop {
@@ -232,7 +232,7 @@ impl Presence {
         }
     }
 
-    /// Works in a room that may be new.
+    /// Runs `work` on a room's presence state, creating the state if needed.
     fn change<T>(&self, room: RoomUid, name: &RoomName, work: impl FnOnce(&mut RoomPresence) -> T) -> T {
         let mut rooms = self.rooms.lock();
         let named = || NamedRoom { name: name.clone(), presence: RoomPresence::default(), next: None };
@@ -241,7 +241,7 @@ impl Presence {
         done
     }
 
-    /// Works in a room if anybody is there.
+    /// Runs `work` on a room's presence state, if the room has one.
     fn change_known<T>(&self, room: RoomUid, work: impl FnOnce(&mut RoomPresence) -> T) -> Option<T> {
         let mut rooms = self.rooms.lock();
         let done = work(&mut rooms.rooms.get_mut(&room)?.presence);
@@ -249,7 +249,7 @@ impl Presence {
         Some(done)
     }
 
-    /// Reads a room; nothing of one where nobody is. What is found to be over is left to the task.
+    /// Reads a room's presence state, or returns the default if it has none. Expiry is left to the background task.
     fn look<T: Default>(&self, room: RoomUid, now: Timestamp, read: impl FnOnce(&NamedRoom) -> T) -> T {
         let rooms = self.rooms.lock();
         if rooms.agenda.first().is_some_and(|(at, _)| *at <= now) {
@@ -258,7 +258,7 @@ impl Presence {
         rooms.rooms.get(&room).map(read).unwrap_or_default()
     }
 
-    /// As [`Presence::settle`], and the task knows what is due.
+    /// Calls [`Presence::settle`], then wakes the background task if this room is due first.
     fn settle_and_tell(&self, rooms: &mut Rooms, room: RoomUid) {
         self.settle(rooms, room, self.time.stamp());
         if rooms.agenda.first().is_some_and(|(_, first)| *first == room) {
@@ -266,7 +266,7 @@ impl Presence {
         }
     }
 
-    /// After work in a room: frames renew who is there now, and the agenda says when it has something to do.
+    /// Updates the session lease map and the room's next deadline after a change to the room.
     fn settle(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
         let Some(named) = rooms.rooms.get_mut(&room) else { return };
         let (departed, arrived) = named.presence.take_moved();
@@ -290,7 +290,7 @@ impl Presence {
         rooms.agenda.extend(named.next.map(|next| (next, room)));
     }
 
-    /// Takes out whose lease is over and publishes changes, until it is dropped.
+    /// Removes expired participants and publishes changes until this future is dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
             let next = self.publish_due(hub);
@@ -302,14 +302,14 @@ impl Presence {
             };
             tokio::select! {
                 () = self.due.notified() => {}
-                // The shard's time may run slower than the timer: too early is looked at again.
+                // Shard time may run slower than the timer; after an early wake-up the loop simply waits again.
                 () = reached => {}
             }
         }
     }
 }
 
-/// Keeps a participant's lease from running.
+/// Guard that keeps a participant's lease from expiring.
 pub struct Held {
     lease: Arc<Lease>,
     time: Arc<ShardTime>,
@@ -321,7 +321,7 @@ impl Drop for Held {
     }
 }
 
-/// Tells the watchers, if there are any. One who comes later finds the changes in the snapshot.
+/// Publishes changes if the room has watchers. A later watcher sees them in its snapshot.
 fn publish(hub: &Hub, room: RoomUid, name: &RoomName, now: Timestamp, changes: &[Change]) {
     if !changes.is_empty() && hub.is_heard(room, Channel::Participants) {
         let events = changes.iter().map(|change| Arc::new(published(name, now, change)));
@@ -366,7 +366,7 @@ fn participant(room: &RoomName, attached: &Attached) -> v1::Participant {
     }
 }
 
-/// 128 random bits: no two attachings meet, and none can be guessed.
+/// Generates a 128-bit random uid, which is unique and cannot be guessed.
 fn fresh_uid() -> Result<ParticipantUid, Fault> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;

@@ -1,4 +1,4 @@
-//! Rooms themselves: reads, etags, and the admission of updates.
+//! Reads and lists rooms, computes their etags, and validates room updates.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::time::{duration_of_ms, timestamp};
@@ -14,7 +14,7 @@ use crate::fields;
 use crate::page::Page;
 use crate::shard::{Shard, broken};
 
-/// Rooms read at once while a page is gathered: each may have half a megabyte of labels.
+/// Number of rooms read per step while a page is filled; small, because each may have half a megabyte of labels.
 const LIST_STEP: usize = 16;
 
 pub async fn get_room(
@@ -29,7 +29,8 @@ pub async fn get_room(
     Ok(v1::GetRoomResponse { room: Some(room(&record)), revision })
 }
 
-/// One shard's part of a project's rooms. The next page is in the next shard when this one has no more.
+/// Lists one page of a project's rooms from one shard. After this shard's last room, the page token points to the next
+/// shard.
 pub async fn list_rooms(
     shard: &Shard,
     project: &ProjectId,
@@ -97,16 +98,16 @@ fn retention(retention: &MessageRetention) -> v1::MessageRetention {
     }
 }
 
-/// No room has it: a room's first revision is 1.
+/// An etag revision that never matches, because a room's first revision is 1.
 const NEVER_AN_ETAG: u64 = 0;
 
-/// A room's etag: the number of the room, which no other room of its name ever has, and the revision of its last update.
+/// Returns a room's etag: its room number, which is never reused for that name, and the revision of its last update.
 pub fn etag_of(room: RoomUid, revision: u64) -> String {
     format!("{}-{revision}", room.number.0)
 }
 
-/// The revision that an etag asks for; empty means any. One of an earlier room of the same name is as good as one of an
-/// earlier revision, and apply says so: it knows whether the request was made before.
+/// Parses an etag into the expected revision; an empty etag matches any. An etag of an earlier room with the same name
+/// is treated as outdated. Apply reports the mismatch, because only apply knows whether the request is a retry.
 pub fn etag(room: RoomUid, etag: &str) -> Result<Option<u64>, Fault> {
     if etag.is_empty() {
         return Ok(None);
@@ -139,10 +140,10 @@ pub fn update_room(room: RoomUid, request: v1::UpdateRoomRequest) -> Result<Oper
     }))
 }
 
-/// What of a room an update may replace.
+/// The fields of a room that an update may replace.
 const UPDATABLE: [&str; 3] = ["metadata", "annotations", "message_retention"];
 
-/// How much of a room's log is kept: what is left out has its default.
+/// Validates a room's message retention settings. Unset fields get their defaults.
 fn message_retention(asked: v1::MessageRetention) -> Result<MessageRetention, Fault> {
     let default = MessageRetention::default();
     let max_messages = if asked.max_messages == 0 { default.max_messages } else { asked.max_messages };

@@ -1,4 +1,4 @@
-//! What claims allow. Each check names the scope that is missing.
+//! Checks the permissions in a caller's claims. Each error names the missing scope.
 
 use conclave_auth::Claims;
 use conclave_proto::methods::Scope;

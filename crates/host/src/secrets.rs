@@ -1,4 +1,4 @@
-//! What a host does with the cluster secret and with randomness: claims, resume tokens, new session ids.
+//! Verifies claims, signs and verifies resume tokens with the cluster secret, and generates session ids.
 
 use conclave_auth::{Claims, ResumeToken, verify_claims};
 use conclave_types::{SessionId, Timestamp};
@@ -25,14 +25,14 @@ impl Secrets {
         Ok(ResumeToken::verify(&self.0, signed)?)
     }
 
-    /// 128 random bits, so that no two sessions ever meet and none can be guessed.
+    /// Generates a 128-bit random session id, which is unique and cannot be guessed.
     pub fn new_session(&self) -> Result<SessionId, Fault> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
         Ok(SessionId(bytes))
     }
 
-    /// The session of a client whose last one is not known any more: another one, of the same [`line()`].
+    /// Generates an id that replaces an unknown session. It keeps the old id's prefix; see [`line()`].
     pub fn next_session(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session()?;
         next.0[..LINE_BYTES].copy_from_slice(&before.0[..LINE_BYTES]);
@@ -40,10 +40,10 @@ impl Secrets {
     }
 }
 
-/// Bytes of a session's id that stay when its client goes on in a new session.
+/// Length of the session id prefix that is kept when a client's session is replaced.
 const LINE_BYTES: usize = 8;
 
-/// What sessions have in common that one client went through without noticing.
+/// Returns the id prefix, in hexadecimal, that all successive sessions of one client share.
 pub fn line(session: SessionId) -> String {
     session.0[..LINE_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }

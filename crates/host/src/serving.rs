@@ -23,11 +23,11 @@ pub struct Serving {
     pub shards: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
     pub table: watch::Receiver<Option<Arc<ClusterTable>>>,
     pub time: ClusterTime,
-    /// Told whenever a shard begins or ends to be led here.
+    /// Notified whenever this host gains or loses the leadership of a shard.
     pub leadership_changed: watch::Sender<()>,
-    /// Replicas that are here and could not be opened, and why: the shard is served by its others.
+    /// Local replicas that failed to open, with the reason. The other replicas serve those shards.
     pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
-    /// How often a group that this host leads got the voters that the table lists.
+    /// Number of completed membership changes in groups that this host led.
     pub rebuilds: AtomicU64,
     pub instruments: Arc<HostInstruments>,
 }
@@ -46,7 +46,7 @@ impl Serving {
         Ok(Secrets::new(secret))
     }
 
-    /// The shard of a room's name, if it is hosted here and serves.
+    /// Returns the shard and slot of a room name, if the shard is hosted here and active.
     pub fn shard_of(&self, claims: &Claims, room: &RoomName) -> Result<(Arc<Shard>, Slot), Fault> {
         let slot = conclave_placement::slot(&claims.project, room);
         let count = self.shard_count()?;
@@ -57,8 +57,8 @@ impl Serving {
         Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shards.len() as u16)
     }
 
-    /// A shard that is hosted here. One that the table does not call active yet serves nobody: until then a replica that
-    /// lost its disk could be founded anew.
+    /// Returns a shard that is hosted here. A shard serves no requests until the table marks it active, because until
+    /// then a replica that lost its disk could initialize the group again.
     pub fn shard(&self, id: ShardId) -> Result<Arc<Shard>, Fault> {
         let state = self.table.borrow().as_ref().and_then(|table| table.shard(id)).map(|shard| shard.state);
         match state {
@@ -84,7 +84,8 @@ impl Serving {
         })
     }
 
-    /// What the gateway calls a client's stream, at whichever host it goes on; a new name where it calls it nothing.
+    /// Returns the gateway's name for a client's stream, which is stable across hosts. Generates a name if the gateway
+    /// sent none.
     pub fn stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
         match metadata.get(STREAM_HEADER).and_then(|name| name.to_str().ok()) {
             Some(name) => Ok(name.to_owned()),

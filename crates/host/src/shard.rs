@@ -1,4 +1,4 @@
-//! One shard's replica on this host: its group, its tables, and its leadership while it has one.
+//! One shard's replica on this host: its Raft group, its tables, and its leader state while it is the leader.
 
 pub mod intake;
 pub mod leader_clock;
@@ -42,10 +42,10 @@ use crate::workers::Workers;
 #[cfg(test)]
 mod tests;
 
-/// Makes the clocks of a group's other voters; called at the start of each leadership.
+/// Factory for the clocks of a group's other voters; called each time this replica becomes leader.
 pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Sync>;
 
-/// Makes a task at the start of each leadership. The task must end with the leadership.
+/// Factory for a task that starts each time this replica becomes leader. The task must end when leadership ends.
 pub type LeaderTask = Box<dyn Fn(Arc<Shard>, Arc<Leading>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 pub struct Shard {
@@ -61,7 +61,7 @@ pub struct Shard {
     cancel: CancellationToken,
 }
 
-/// What a shard is made with, before its group exists.
+/// Builder for a shard. It supplies the state machine that is needed to open the Raft group.
 pub struct ShardSeed {
     signals: Arc<MachineSignals>,
     engine: Arc<dyn Engine>,
@@ -72,33 +72,33 @@ pub struct ShardSeed {
 }
 
 impl ShardSeed {
-    /// `leadership_changed` is told whenever the shard begins or ends to be led here.
+    /// Creates the builder. `leadership_changed` is notified whenever this replica gains or loses leadership.
     pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
         let (signals, level) = (Arc::default(), AgreedLevel::default());
         ShardSeed { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
     }
 
-    /// Proposes by the rules that all hosts understand.
+    /// Sets the cluster's feature level, which limits proposals to those that all hosts understand.
     pub fn with_level(self, level: AgreedLevel) -> Self {
         ShardSeed { level, ..self }
     }
 
-    /// Runs these tasks in each leadership of the shard.
+    /// Sets the tasks to run whenever this replica is the leader.
     pub fn with_leader_tasks(self, tasks: impl IntoIterator<Item = LeaderTask>) -> Self {
         ShardSeed { leader_tasks: tasks.into_iter().collect(), ..self }
     }
 
-    /// Counts in these, which all shards of a host share.
+    /// Sets the metrics, which all shards of a host share.
     pub fn with_instruments(self, instruments: Arc<HostInstruments>) -> Self {
         ShardSeed { signals: Arc::new(MachineSignals { instruments, ..MachineSignals::default() }), ..self }
     }
 
-    /// The state machine to open the group with.
+    /// Creates the state machine with which to open the Raft group.
     pub fn machine(&self, group: GroupId) -> Box<dyn StateMachine> {
         Box::new(ShardMachine::new(group, self.engine.clone(), self.signals.clone()))
     }
 
-    /// The shard of an open group; follows its leadership from now on.
+    /// Creates the shard for an open Raft group and starts tracking the group's leadership.
     pub fn start(self, id: ShardId, group: Group, clock: Arc<dyn Clock>, voters: VoterClocksOf) -> Arc<Shard> {
         let shard = Arc::new(Shard {
             id,
@@ -145,42 +145,42 @@ impl Shard {
         self.level.now()
     }
 
-    /// Most bytes of one document update, as all hosts take it.
+    /// Returns the maximum size of a document update that all hosts accept.
     pub fn max_update_bytes(&self) -> usize {
         self.level.max_update_bytes()
     }
 
-    /// The store as it is now, whatever is written later.
+    /// Returns a snapshot of the store, unaffected by later writes.
     pub fn snapshot(&self) -> Arc<dyn EngineView> {
         self.engine.clone().snapshot()
     }
 
-    /// Where work on large documents runs.
+    /// Returns the worker pool for large documents.
     pub fn workers(&self) -> &Workers {
         &self.workers
     }
 
-    /// What this replica's compactor has to do.
+    /// Returns the pending work of this replica's document compactor.
     pub fn marks(&self) -> &Marks {
         &self.signals.marks
     }
 
-    /// Documents of this replica that wait for a version.
+    /// Returns the documents that await an automatic version.
     pub fn edited(&self) -> &Edited {
         &self.signals.edited
     }
 
-    /// What happened to the items of its queues while it was led here, and who takes them now.
+    /// Returns the shard's queue metrics: item counts from its time as leader, and current receivers.
     pub fn queue_figures(&self) -> QueueFigures {
         let takers = self.signals.leading.read().as_deref().map(Leading::takers);
-        // One record. A table that cannot be read is found by those who need it.
+        // Reads one record. A read error is ignored here; requests that need the table will report it.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
         QueueFigures { shard: self.id.0.into(), tally, takers, backlog }
     }
 
-    /// The leadership, or the fault that sends the caller to the leader.
+    /// Returns the leader state, or an error that redirects the caller to the leader.
     pub fn leading(&self) -> Result<Arc<Leading>, Fault> {
         self.signals.leading.read().clone().ok_or_else(|| self.not_leader())
     }
@@ -189,7 +189,7 @@ impl Shard {
         self.signals.leading.read().is_some()
     }
 
-    /// The fault that names the leader as this replica knows it.
+    /// Returns a not-leader error with the leader's address, if this replica knows it.
     pub fn not_leader(&self) -> Fault {
         match &*self.group.leadership().borrow() {
             Leadership::Follower { term, leader: Some((_, PeerAddress { address, .. })) } => {
@@ -219,7 +219,7 @@ impl Shard {
         })
     }
 
-    /// Makes ready for a read as fresh as it asks for; any read needs this replica to lead.
+    /// Waits until a read can meet the requested consistency. Even a stale read requires this replica to be the leader.
     pub async fn ready_to_read(&self, consistency: i32) -> Result<(), Fault> {
         match Consistency::try_from(consistency) {
             Ok(Consistency::Stale) => self.leading().map(drop),
@@ -228,7 +228,7 @@ impl Shard {
         }
     }
 
-    /// A room by name. That there is none is said only after a read barrier, because a deposed leader may be behind.
+    /// Finds a room by name. Reports "not found" only after a read barrier, because a deposed leader may be stale.
     pub async fn find_room(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<RoomUid, Fault> {
         if let Some(room) = self.look_up(slot, project, name)? {
             return Ok(room);
@@ -241,7 +241,7 @@ impl Shard {
         conclave_room::read::find_room(&self.tables(), self.group_id(), slot, project, name).map_err(broken)
     }
 
-    /// The room's record; none once it is deleted.
+    /// Returns the room's record, or `None` once the room is deleted.
     pub fn room(&self, room: RoomUid) -> Result<Option<RoomRecord>, Fault> {
         let record = conclave_room::read::room(&self.tables(), self.group_id(), room).map_err(broken)?;
         Ok(record.filter(|record| record.state == RoomState::Active))
@@ -252,7 +252,7 @@ impl Shard {
         Ok(revision.unwrap_or_default())
     }
 
-    /// Hands leadership to another voter, if it is led here and one is ready.
+    /// Transfers leadership to another voter, if this replica leads and another is ready.
     pub async fn transfer(&self) -> Result<(), TransferError> {
         match self.group.transfer_leader().await {
             Ok(_) | Err(TransferError::NotLeader) => Ok(()),
@@ -260,7 +260,7 @@ impl Shard {
         }
     }
 
-    /// Runs a task that is dropped when the shard stops; its owner is the shard.
+    /// Spawns a task that is cancelled when the shard stops.
     pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
         let cancel = self.cancel.clone();
         self.tasks.spawn(async move {
@@ -268,12 +268,12 @@ impl Shard {
         });
     }
 
-    /// Runs a task that ends with the shard's leadership; its owner is the shard.
+    /// Spawns a task that must end by itself when leadership ends. The shard waits for it when it stops.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(task);
     }
 
-    /// Ends the replica: its leadership, its tasks, its group.
+    /// Stops the replica: its leadership, its tasks and its Raft group.
     pub async fn stop(&self) {
         self.cancel.cancel();
         self.tasks.close();
@@ -281,13 +281,13 @@ impl Shard {
         self.group.clone().shutdown().await;
     }
 
-    /// A node whose wall clock is far from the others' gives a leadership away before it stamps anything. When nobody
-    /// takes it, it leads all the same: its time starts within bounds.
+    /// Transfers leadership away, before any entry is timestamped, if this node's wall clock is far from its peers'.
+    /// Returns true on success. If the transfer fails, this node leads anyway, with its start time clamped.
     async fn gave_away_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
-        // A state that cannot be read is told of where the leadership begins.
+        // Ignore a read error here; `begin` logs it.
         let applied = self.applied_clock().unwrap_or_default();
         let Some(skewed_ms) = skewed_ms(applied, clock, &*voters(&self.group)) else { return false };
-        warn!(shard = self.id.0, skewed_ms, "this node's wall clock is far from its peers'; leadership is given away");
+        warn!(shard = self.id.0, skewed_ms, "this node's wall clock is far from its peers'; transferring leadership");
         self.group.transfer_leader().await.is_ok()
     }
 
@@ -329,14 +329,14 @@ impl Shard {
     }
 }
 
-/// Before a leadership that ended by itself begins anew: what refused its entry, a lease that ran out or a hand-over that
-/// failed, takes about so long to pass.
+/// Pause before restarting the leader state after the group refused an entry. The usual causes, an expired leader lease
+/// or a failed transfer, last about this long.
 const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Begins and ends the shard's leadership with its group's.
+/// Creates and drops the shard's leader state as its Raft group gains and loses leadership.
 ///
-/// A proposer whose entry was refused ends the leadership, though the group may go on leading in the same term; then it
-/// begins anew, or the shard would refuse everybody until the next election.
+/// A refused entry makes the proposer end the leader state, although the group may still lead in the same term. The
+/// state is then recreated; otherwise the shard would refuse all requests until the next election.
 async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
     let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
     loop {
@@ -377,7 +377,7 @@ async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: Vot
     shard.end();
 }
 
-/// A store that cannot be read is a fault of this host, not of the request.
+/// Logs a table read error and converts it into an internal error, since the request is not at fault.
 pub fn broken(reason: TableError) -> Fault {
     error!(%reason, "tables cannot be read");
     faults::storage()

@@ -1,8 +1,7 @@
-//! Work on documents that would hold up the threads that serve: decoding, merging and compacting large ones.
+//! Runs work that would block the serving threads: decoding, merging and compacting large documents.
 //!
-//! It runs where the runtime lets blocking work run, and no more of it at once than the machine has cores: more would
-//! only share them. What loads a document has places of its own: it takes many times the document's bytes, so a large
-//! document has the machine's memory for itself.
+//! The work runs on the runtime's blocking threads, at most one job per core. Jobs that load a document have separate
+//! permits, because a loaded document takes many times its stored size. A large document is loaded alone.
 
 use std::sync::Arc;
 use std::thread::available_parallelism;
@@ -14,16 +13,16 @@ use tracing::error;
 use crate::documents::pages::LastCut;
 use crate::faults::Fault;
 
-/// Loaded, a document takes up to 24 times its bytes; above this one is loaded at a time.
+/// Size above which only one document is loaded at a time. A loaded document takes up to 24 times its stored size.
 const LARGE_BYTES: u64 = 2 << 20;
 
-/// Where work runs that would hold up the threads that serve.
+/// Selects where blocking work runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Blocking {
-    /// On threads that the runtime keeps for it.
+    /// On the runtime's blocking threads.
     #[default]
     Threads,
-    /// Where it is asked for, in no time: a simulation's clock knows of no other thread.
+    /// On the calling thread, for simulations, whose virtual clock cannot account for other threads.
     Inline,
 }
 
@@ -36,7 +35,7 @@ impl Blocking {
     }
 }
 
-/// The places of one host.
+/// A host's worker pool for document work, limited by semaphores.
 #[derive(Debug)]
 pub struct Workers {
     requests: Arc<Semaphore>,
@@ -56,17 +55,17 @@ impl Workers {
         Workers { requests: places(), loads: places(), cores: cores as u32, blocking, last_cut: LastCut::default() }
     }
 
-    /// JSON of which pages are left to read, so that a document is not loaded for each.
+    /// Returns the cache of paged JSON, which avoids loading a document for every page.
     pub fn last_cut(&self) -> &LastCut {
         &self.last_cut
     }
 
-    /// Runs work on bytes as they are.
+    /// Runs work on encoded bytes that does not load a document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
         run(&self.requests, 1, self.blocking, work).await
     }
 
-    /// Runs work that loads a document of so many bytes, with stack for one that is deeply nested: its JSON is too.
+    /// Runs work that loads a document of size `bytes`, with enough stack for a deeply nested document and its JSON.
     pub async fn load<T: Send + 'static>(
         &self,
         bytes: u64,
@@ -77,7 +76,8 @@ impl Workers {
     }
 }
 
-/// Dropped at the await the work goes on to its end, and keeps its places until then.
+/// Runs `work` once permits are free. If this future is dropped, the work still finishes and holds its permits until
+/// then.
 async fn run<T: Send + 'static>(
     semaphore: &Arc<Semaphore>,
     places: u32,
@@ -91,7 +91,7 @@ async fn run<T: Send + 'static>(
         done
     });
     done.await.map_err(|reason| {
-        error!(%reason, "work on a document broke off");
+        error!(%reason, "a document worker task panicked or was cancelled");
         Fault::internal("document")
     })
 }

@@ -1,8 +1,8 @@
-//! Tells a request stream that was broken off from one that was ended.
+//! Distinguishes a cancelled request stream from one that ended normally.
 //!
-//! Tonic shows a service the end of the stream in either case when the peer resets it with CANCEL, as any HTTP/2 client
-//! does that is dropped. For a session the two are not the same: a client that ends its stream leaves the room at once,
-//! one that is cut off keeps its participant for its lease.
+//! When the peer resets a stream with CANCEL, as any dropped HTTP/2 client does, tonic reports a normal end of stream.
+//! A session must know the difference: a client that ends its stream leaves the room at once, while a disconnected
+//! client keeps its participant until the lease expires.
 
 use std::task::{Context, Poll};
 
@@ -13,7 +13,7 @@ use tonic::server::NamedService;
 use tonic::{Code, Status};
 use tower::Service;
 
-/// A service that sees an error where its peer has cancelled.
+/// Wraps a service so that a cancellation by the peer appears as a stream error.
 #[derive(Clone)]
 pub struct BrokenOff<S>(pub S);
 
@@ -35,7 +35,7 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for BrokenOff<S> {
     }
 }
 
-/// As any code but CANCELLED, which is taken for the end.
+/// Maps CANCELLED to UNAVAILABLE, because tonic treats CANCELLED as a normal end of stream.
 fn told(status: Status) -> Status {
     match status.code() {
         Code::Cancelled => Status::unavailable("the peer has broken the stream off"),
@@ -64,7 +64,7 @@ mod tests {
         }
     }
 
-    /// How a service sees a request stream end.
+    /// Returns the error code, if any, that the wrapped service sees when the request stream ends with `end`.
     async fn seen(end: Option<Code>) -> Option<Code> {
         let end = end.map(|code| Err::<http_body::Frame<bytes::Bytes>, _>(Status::new(code, "reset")));
         let body = Body::new(StreamBody::new(stream::iter(end)));

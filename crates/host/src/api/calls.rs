@@ -1,4 +1,4 @@
-//! Serves unary calls and server streams by their handlers.
+//! Dispatches unary calls and server streams to their handlers.
 
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ impl PublicApi {
         let wake = Arc::new(Notify::new());
         let feed = feed::open(ctx.feed_place(listener), subject, after, wake.clone()).await?;
         let responses = feed::stream::pull(feed, wake, ctx.leading).map(move |element| {
-            // Dropped with the stream.
+            // Moves `held` into the closure, so that it is dropped with the stream.
             let _ = &held;
             element.map(Into::into)
         });

@@ -1,4 +1,4 @@
-//! `ConsumerService`.
+//! Implements `ConsumerService`.
 
 use conclave_proto::internal::v1::consumer_service_server::ConsumerService;
 use conclave_proto::internal::v1::{ReportDisconnectRequest, ReportDisconnectResponse};

@@ -31,12 +31,12 @@ pub struct Context {
 pub struct Frame {
     pub session: SessionId,
     pub sequence: Sequence,
-    /// True if an earlier stream of the session has sent the frame already.
+    /// True if the frame is a retry: an earlier stream of the session already sent it.
     pub is_repeated: bool,
 }
 
 impl Context {
-    /// Looks a room up. Fails if the claims do not open it, or if another host leads its shard.
+    /// Looks up a room. Fails if the claims do not grant access to it, or if another host leads its shard.
     pub async fn locate(serving: &Serving, claims: Arc<Claims>, room_name: RoomName) -> Result<Context, Fault> {
         scope::in_room(&claims, &room_name)?;
         trace::in_room(&tracing::Span::current(), room_name.as_str());
@@ -50,7 +50,7 @@ impl Context {
         self.frame.map(|frame| frame.session)
     }
 
-    /// Refuses a name of another room.
+    /// Returns an error if `named` is not this context's room.
     pub fn check_room(&self, named: &RoomName) -> Result<(), Fault> {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
     }

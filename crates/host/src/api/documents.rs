@@ -28,7 +28,7 @@ impl Handler for v1::PushUpdateRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // A repeated request gets its first answer, also if the document that it created was deleted since.
+        // A retry gets its original response, even if the document that it created has since been deleted.
         let is_repeated = self.create.is_none()
             && match ctx.frame {
                 Some(frame) => frame.is_repeated,
@@ -36,7 +36,7 @@ impl Handler for v1::PushUpdateRequest {
             };
         let create = if is_repeated { Some(true) } else { self.create };
         let author = ctx.claims.participant.clone();
-        // A large update is waited for here, because the session's next update may build on it.
+        // Wait here until a large update is admitted, because the session's next update may depend on it.
         let (operation, pushing) =
             ctx.leading.documents.admit(&ctx.shard, ctx.room, path, create, author, self.update).await?;
         write(operation, |_, outcome| {
@@ -67,7 +67,7 @@ impl Handler for v1::PatchDocumentRequest {
     }
 }
 
-/// Admits the change of a program without a CRDT. `response` gets the revision after the change.
+/// Admits a document edit from a client that has no CRDT library. `response` receives the revision after the edit.
 async fn admit_change<R: Handler>(
     ctx: &Context,
     path: DocumentPath,
@@ -139,7 +139,7 @@ impl Handler for v1::RestoreDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // It may need several operations, and proposes them itself. So it cannot be a session frame.
+        // A restore may need several operations and proposes them itself, so it cannot be a session frame.
         let response = documents::restore(&ctx.shard, &ctx.leading, &ctx.claims, ctx.room, path, self).await?;
         Ok(Admitted::Done(response))
     }
@@ -185,7 +185,7 @@ impl Handler for v1::SendAwarenessRequest {
         if self.payload.len() > MAX_AWARENESS_BYTES {
             return Err(Fault::too_large("payload", MAX_AWARENESS_BYTES, self.payload.len()));
         }
-        // In order with earlier frames, which may create the document.
+        // Run as a read, so that it is ordered after earlier frames, which may create the document.
         read(ctx, |ctx| async move {
             let sender = &ctx.claims.participant;
             let document = documents::open(&ctx.shard, &ctx.leading, ctx.room, &path, false, sender).await?;

@@ -20,9 +20,9 @@ pub trait Handler: Call {
     /// The kind of resource in field 1 of the request.
     type Target: Target;
 
-    /// Checks the fields of the request and returns the work to do. The method's scope has been checked already.
+    /// Validates the fields of the request and returns the work to do. The method's scope has been checked already.
     ///
-    /// A session reads no further frame until this returns, so slow work belongs into [`read`].
+    /// A session reads no further frame until this returns, so slow work belongs in [`read`].
     fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
 
     /// Returns the error for an outcome that is not the expected one: a refusal, or a bug.
@@ -52,11 +52,11 @@ pub enum Admitted<T> {
     Write(Operation, Reply<T>),
     /// A read. In a session it starts after all earlier frames are answered, so it sees the session's own writes.
     Read(BoxFuture<'static, Result<T, Fault>>),
-    /// A receive. In a session it runs beside later frames, because it may wait for a minute.
+    /// A queue receive. In a session it runs concurrently with later frames, because it may wait for a minute.
     Receive(BoxFuture<'static, Result<T, Fault>>),
     /// The work is done already.
     Done(T),
-    /// An earlier attempt may have had an effect that must not be repeated. A session goes on.
+    /// An earlier attempt may have had an effect that must not be repeated. The session stream stays open.
     OutcomeUnknown,
 }
 
@@ -65,7 +65,7 @@ pub struct Opening {
     pub subject: Subject,
     pub after: Revision,
     pub listener: Listener,
-    /// A participant whose lease does not run while the stream is open.
+    /// Guard that keeps a participant's lease from expiring while the stream is open.
     pub held: Option<Held>,
 }
 
@@ -75,7 +75,7 @@ impl Opening {
     }
 }
 
-/// Admits a write: `operation` is proposed, and `reply` makes the response of its outcome.
+/// Admits a write: `operation` is proposed, and `reply` converts its outcome into the response.
 pub fn write<T>(
     operation: impl Into<Operation>,
     reply: impl FnOnce(&Context, Outcome) -> Result<T, Fault> + Send + 'static,

@@ -47,7 +47,7 @@ impl Handler for v1::UpdateQueueRequest {
     }
 }
 
-/// Naming a queue for dead letters needs the right to send to it.
+/// Checks that the caller has permission to send to the configured dead-letter queue.
 fn check_dead_letter_queue(ctx: &Context, operation: &ConfigureQueue) -> Result<(), Fault> {
     operation.settings.dead_letter_queue.iter().flatten().try_for_each(|queue| scope::queue_send(&ctx.claims, queue))
 }
@@ -87,7 +87,7 @@ impl Handler for v1::ReceiveItemsRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let is_repeated = ctx.frame.is_some_and(|frame| frame.is_repeated);
-        // The items that the first attempt may have taken are gone, and a second attempt would lose more.
+        // The first attempt may have removed items that never reached the client; a retry would lose more.
         if is_repeated && self.take {
             return Ok(Admitted::OutcomeUnknown);
         }

@@ -90,7 +90,7 @@ impl StreamHandler for v1::WatchRoomRequest {
     }
 }
 
-/// Returns the room as it is now; none if it was deleted meanwhile.
+/// Returns the room's current state, or `None` if the room has been deleted.
 fn present_room(shard: &Shard, uid: RoomUid) -> Result<Option<v1::Room>, Fault> {
     Ok(shard.room(uid)?.as_ref().map(rooms::room))
 }

@@ -15,10 +15,10 @@ use super::calls::PublicApi;
 use super::shed::Shed;
 use crate::serving::Serving;
 
-/// Bytes that a message may have around a body at its limit.
+/// Bytes allowed for a message's other fields, in addition to a body of maximum size.
 const ENVELOPE_BYTES: usize = 64 << 10;
 const MAX_REQUEST_BYTES: usize = MAX_UNARY_BYTES + ENVELOPE_BYTES;
-/// Unary calls of one service that run at once; more are answered as overloaded.
+/// Maximum concurrent unary calls per service; further calls are rejected as overloaded.
 const MAX_UNARY_CALLS: usize = 8_192;
 
 /// Adds all services that gateways call.

@@ -1,17 +1,19 @@
-//! A client's live stream in a room.
+//! Serves a client's session stream in a room.
 //!
-//! Frames are taken in order. Durable ones are checked, gathered while more are ready, and queued together; their
-//! outcomes come back in order and are answered in order. Reads are answered in their place, receives when they are
-//! done. Whatever cannot be proposed ends the stream, never just the frame: the gateway attaches to the new leader and
-//! sends every unanswered frame again, and the kept outcomes make that safe.
+//! Frames are processed in order. Durable frames are validated, batched while more are ready, and proposed together;
+//! their outcomes are answered in order. Reads are answered in frame order, queue receives when they complete. A failed
+//! proposal ends the whole stream, not just the frame: the gateway attaches to the new leader and resends every
+//! unanswered frame. Stored results make those retries safe.
 //!
-//! Events of the session's subscriptions go between the replies, as the client has room for them. One order holds between
-//! the two: before the reply of revision r, every event up to r of a subscription that is live was sent, also of one that
-//! was live at the host before. Changes are published before their outcomes are answered, so what is due is there when a
-//! reply is.
+//! Subscription events are interleaved with replies as fast as the client reads them. Before a reply with revision r is
+//! sent, all events up to r are sent for every live subscription, including those that were live on the previous host.
+//! Changes are published before their outcomes are answered, so these events are available when the reply is.
 //!
-//! Bounds: frames not answered (then the stream is not read), durable frames not acknowledged (then they are refused),
-//! subscriptions, frames of events that wait for the client (then feeds are not pulled).
+//! Limits, and the effect of reaching them:
+//! - unanswered frames: the stream is not read;
+//! - unacknowledged durable frames: further ones are refused;
+//! - subscriptions: further ones are refused;
+//! - event frames waiting for the client: feeds are not polled.
 
 mod admission;
 mod attach;
@@ -54,11 +56,11 @@ use replies::{Answer, Owing, ReadFuture, frame};
 use subscriptions::{Opened, Reserved, Subscriptions};
 use window::Window;
 
-/// Frames of a session that may wait for answers; with more the stream is not read.
+/// Maximum unanswered frames per session; at this limit the stream is not read.
 const MAX_UNANSWERED: usize = MAX_UNACKNOWLEDGED_FRAMES;
-/// Receives of a session that may wait at once.
+/// Maximum number of queue receives that may wait concurrently in one session.
 const MAX_WAITING_RECEIVES: usize = 256;
-/// Durable frames queued together.
+/// Maximum number of durable frames proposed as one batch.
 const GATHER_FRAMES: usize = 64;
 
 pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Send>>;
@@ -66,7 +68,7 @@ pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Se
 type ReceiveFuture = Pin<Box<dyn Future<Output = (Sequence, Result<Body, Fault>)> + Send>>;
 type OpeningFuture = Pin<Box<dyn Future<Output = Opened> + Send>>;
 
-/// A stream after its Welcome.
+/// State of a session stream after the Welcome frame was sent.
 pub struct Session {
     ctx: Context,
     at: Attachment,
@@ -75,24 +77,24 @@ pub struct Session {
     owing: Owing,
     receives: FuturesUnordered<ReceiveFuture>,
     subscriptions: Subscriptions,
-    /// Subscriptions that a gateway takes up again: nobody waits for an answer.
+    /// Subscriptions that a gateway is resuming. They get no reply.
     reopening: FuturesUnordered<OpeningFuture>,
     window: Window,
-    /// The queue that plain items were sent to last, by the name in the request.
+    /// Cache of the last send without options: the queue's name in the request, and the parsed name.
     sent_to: Option<(Bytes, QueueName)>,
-    /// Durable frames checked and not queued yet.
+    /// Commands of durable frames that are validated but not yet queued for proposal.
     gathered: Vec<Command>,
     gathered_frames: Vec<(Sequence, Reply<Body>)>,
     gathered_bytes: usize,
-    /// Those of them that are traced.
+    /// Tracing state of the gathered frames that are traced.
     gathered_passages: Vec<Passage>,
-    /// No frame is read before: what the last ones sent is much for the store.
+    /// Backpressure: no frame is read before this time, because recent frames wrote much data to the store.
     paused_until: Option<Instant>,
 }
 
-/// Why a stream ends.
+/// Reason why a session stream ends.
 enum End {
-    /// The client went away.
+    /// The client disconnected.
     Client,
     /// Reading failed, usually because the client disconnected.
     Inbound(Fault),
@@ -133,12 +135,12 @@ impl Session {
         }
     }
 
-    /// Serves the stream to its end and says why it ended.
+    /// Serves the stream until it ends, then sends the final status.
     pub async fn run(mut self, mut inbound: Inbound) {
         let end = self.serve(&mut inbound).await;
         self.ctx.leading.streams.leave(self.at.session, self.at.attachment, || {
             if end.is_ok() {
-                // The client said that it leaves. One that is cut off may come back: its lease runs on.
+                // The client left explicitly. A disconnected client may return, so it stays until its lease expires.
                 self.ctx.leading.presence.session_left(self.at.session);
                 self.ctx.leading.awareness.session_left(self.at.session);
             }
@@ -165,7 +167,7 @@ impl Session {
             if !open && self.owing.is_empty() && self.receives.is_empty() {
                 return Ok(());
             }
-            // One element, then everybody else has a turn.
+            // Send one event frame, then let the other branches run.
             let sent_events = self.send_next_event().await?;
             let paused_until = self.paused_until;
             let readable = open
@@ -175,7 +177,7 @@ impl Session {
             tokio::select! {
                 biased;
                 fault = self.life.over() => return Err(fault.into()),
-                // Whether it is read or not: nothing may be leased for a client that is gone.
+                // Checked even while frames are not read: no item may be leased to a disconnected client.
                 () = self.outbound.closed() => return Err(End::Client),
                 answers = self.owing.next() => match answers {
                     Ok(answers) => self.answer(answers).await?,
@@ -190,14 +192,14 @@ impl Session {
                 },
                 () = reached(paused_until), if paused_until.is_some() => self.paused_until = None,
                 () = wake.notified(), if !self.subscriptions.is_pending() => self.subscriptions.woken(),
-                // Given back at once: the next round takes it.
+                // The permit is released at once; the next iteration acquires it again.
                 _ = self.outbound.place(), if self.subscriptions.is_pending() && !sent_events => {}
                 () = tokio::task::consume_budget(), if sent_events => {}
             }
         }
     }
 
-    /// Takes a frame and those that are ready behind it, so that they share a log entry.
+    /// Handles a frame and any further frames that are already available, so that they share a log entry.
     async fn take_ready(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
         self.ctx.leading.presence.renew(self.at.session);
         self.take(first).await?;
@@ -246,12 +248,12 @@ impl Session {
                 self.owing.read(sequence, read);
             }
             Ok(Admitted::Receive(receive)) => {
-                // Queue what came before it: a receive sees the session's own sends.
+                // Queue the earlier frames first, so that the receive sees the session's own sends.
                 self.queue_gathered().await?;
                 self.receives.push(self.run_receive(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
-            // As a body, because this fault would end the stream.
+            // Sent as a status body, because returning this fault as an error would end the stream.
             Ok(Admitted::OutcomeUnknown) => {
                 self.known(sequence, Ok(Body::Status(Fault::outcome_unknown().into()))).await?
             }
@@ -299,7 +301,7 @@ impl Session {
                     Err(fault) => self.send_end_of(subscription, fault).await,
                 }
             }
-            // A gateway that resumes the session attaches its participant again.
+            // A gateway that resumes the session re-attaches the session's participant.
             body @ Asked::AttachParticipant(_) => match self.admit(Sequence(0), body).await {
                 Ok(_) => Ok(()),
                 Err(fault) => self.send_end_of(0, fault).await,
@@ -334,7 +336,7 @@ impl Session {
         self.gathered_bytes += bytes;
     }
 
-    /// An answer that is known already, in its place behind what was gathered.
+    /// Queues a reply that is already known, after the frames gathered so far.
     async fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         self.queue_gathered().await?;
         self.owing.known(sequence, result);
@@ -390,7 +392,7 @@ impl Session {
         self.send_reply(sequence, result).await
     }
 
-    /// The answer comes before the first event.
+    /// Replies to a Subscribe frame. The reply is sent before the subscription's first event.
     async fn answer_opened(&mut self, sequence: Sequence, opened: Opened) -> Result<(), End> {
         let Opened { reserved, feed } = opened;
         match feed {
@@ -424,7 +426,7 @@ impl Session {
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
             let mut result = receive.await;
-            // An empty answer is a read: see `behind_events`.
+            // A receive that returns no items is effectively a read and needs the same barrier: see `behind_events`.
             if has_followed
                 && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await

@@ -1,4 +1,4 @@
-//! `SessionService`.
+//! Implements `SessionService`.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The unary stack of a host: load-shed, then a limit of calls under way, then the service.
+//! Middleware for a host's unary calls: load shedding, then a concurrency limit, then the service.
 //!
-//! Load-shed stands outside, so that a call above the limit is refused at once: waiting here it would be answered too
-//! late to matter. The limit bounds the memory that calls under way hold: a server stream counts until it is opened.
-//! Open streams and sessions have their own bounds.
+//! Load shedding is the outermost layer, so that a call above the limit is rejected at once; if it waited, its answer
+//! would come too late to be useful. The limit bounds the memory held by calls in progress. A server stream counts only
+//! until it is opened; open streams and sessions have their own limits.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -45,7 +45,7 @@ where
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Load-shed is always ready; the service behind it never fails.
+        // `LoadShed` is always ready, and the inner service never fails.
         let _: Poll<Result<(), BoxError>> = self.inner.poll_ready(cx);
         Poll::Ready(Ok(()))
     }

@@ -1,10 +1,10 @@
-//! Admits pushed updates: checks the bytes, compares the clocks, counts them as in flight.
+//! Admits pushed updates: validates the encoding, compares the clocks, and records the update as in flight.
 //!
-//! Nothing that a client sends reaches the log unchecked, because every replica and every reader of the document merges
-//! it. The check reads bytes of the client's choosing, so large updates are checked on the workers.
+//! Every update is validated before it reaches the log, because every replica and every reader of the document merges
+//! it. The input is untrusted, so large updates are validated on the worker pool.
 //!
-//! A refusal that depends on what is stored is sent only after a read barrier and another look: a deposed leader may be
-//! behind, and its word would make a client throw away what the document holds.
+//! A refusal based on stored state is sent only after a read barrier and a second check. A deposed leader may be stale,
+//! and a wrong refusal would make the client discard content.
 
 use std::sync::Arc;
 
@@ -21,15 +21,15 @@ use super::paths::Documents;
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
-/// Updates up to here are checked at once: that takes 2 us for what somebody types, and 0.1 ms for the densest update of
-/// this size (1 ms for one of 16 KiB), about what handing it over to the workers and back costs.
+/// Maximum size of an update that is validated inline. Validation takes 2 us for a keystroke and 0.1 ms for the densest
+/// update of this size (1 ms for 16 KiB), about the cost of a round trip to the worker pool.
 const INLINE_BYTES: usize = 2 << 10;
 
 impl Documents {
-    /// Checks an update and counts it as in flight. A small one that fits is admitted at once, without yielding.
+    /// Validates an update and records it as in flight. A small, applicable update is admitted without yielding.
     ///
-    /// `create` says whether a missing document is made. By default it is, unless the update is a copy of a document that
-    /// was deleted there or renamed.
+    /// `create` controls whether a missing document is created. By default it is, unless the update is a copy of a
+    /// document that was deleted or renamed from this path.
     pub async fn admit(
         &self,
         shard: &Shard,
@@ -62,7 +62,7 @@ impl Documents {
             }
             Verdict::Gap => return Err(Fault::need_sync()),
             Verdict::TooLarge { bytes } => {
-                // What was deleted of it makes room once it is compacted.
+                // Request a document compaction, which frees the space of deleted content.
                 if let Some(document) = stored.document().map_err(broken)? {
                     shard.marks().look_at((room, document));
                 }
@@ -85,7 +85,7 @@ fn judge_again(
     admitted.judge(clocks, bytes, stored)
 }
 
-/// The clocks of an update that may be kept.
+/// Validates an update and returns its clocks.
 async fn check(shard: &Shard, update: &Bytes) -> Result<UpdateClocks, Fault> {
     let limit = shard.max_update_bytes();
     if update.len() > limit {
@@ -103,7 +103,7 @@ async fn check(shard: &Shard, update: &Bytes) -> Result<UpdateClocks, Fault> {
     })
 }
 
-/// A path's document in the tables of this replica.
+/// Reads the document at a path from this replica's tables.
 struct StoredPath<'a> {
     shard: &'a Shard,
     room: RoomUid,
@@ -111,9 +111,9 @@ struct StoredPath<'a> {
 }
 
 impl StoredPath<'_> {
-    /// True when the update would bring back a document that has left the path.
+    /// True if the update would recreate a document that was deleted or renamed from this path.
     fn would_return(&self, update: &UpdateClocks) -> Result<bool, TableError> {
-        // A missing document takes only what begins with the first clocks. Most updates go on from later ones.
+        // Only an update whose clocks start at 0 can create a document. Most updates start later.
         if update.added.iter().any(|added| added.from > 0) || self.document()?.is_some() {
             return Ok(false);
         }
@@ -135,7 +135,7 @@ impl Stored for StoredPath<'_> {
         read::document_clock(&self.shard.tables(), self.shard.group_id(), self.room, document, client)
     }
 
-    /// The base, and the updates that are not in it: what a reader is sent.
+    /// Returns the size of the compacted base plus the later updates, which is what a new reader downloads.
     fn bytes(&self, document: DocumentNumber) -> Result<u64, TableError> {
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
         let Some(view) = read::document_by_number(&tables, group, self.room, document)? else { return Ok(0) };
@@ -146,8 +146,8 @@ impl Stored for StoredPath<'_> {
     }
 }
 
-/// An update that counts as in flight. Dropped without its outcome nobody knows what became of it, and the document's
-/// vector is read anew once nothing is in flight.
+/// Guard for an update in flight. If it is dropped before the outcome is known, the document's state vector is reloaded
+/// once no update is in flight.
 #[derive(Debug)]
 #[must_use = "dropping it says that the outcome is not known"]
 pub struct Pushing {
@@ -157,7 +157,7 @@ pub struct Pushing {
 }
 
 impl Pushing {
-    /// The update's outcome is known.
+    /// Records the update's outcome.
     pub fn settled(mut self, outcome: &Outcome) {
         self.applied = matches!(outcome, Outcome::Pushed { .. });
     }

@@ -1,54 +1,55 @@
-//! The admitted vector: what a document will hold once all that was proposed is applied.
+//! Tracks the admitted vector: the state vector that a document will have once all proposed updates are applied.
 //!
-//! A client sends its next update before the last is acknowledged, so updates are compared with the clocks as they will
-//! be: what is stored, raised by what is in flight. The vector only spares the log what apply would refuse; apply decides.
+//! A client sends its next update before the previous one is acknowledged, so updates are compared with the stored
+//! clocks plus those of the updates in flight. The vector only keeps updates that apply would refuse out of the log;
+//! apply makes the final decision.
 //!
 //! ```text
 //! Unknown -- used while nothing is in flight: read from the tables --> Known
 //! Known -- a proposal fails, the path's document changes, too many clients --> Unknown
 //! ```
 //!
-//! While it is unknown and something is in flight nobody can say what the document will hold, so everything is proposed.
-//! Once nothing is in flight the tables say it again.
+//! While the vector is unknown and updates are in flight, every update is proposed. Once none is in flight, the vector
+//! is reloaded from the tables.
 //!
-//! Invariant: a known vector is no lower than what the tables will hold once everything admitted through it is applied.
+//! Invariant: a known vector is no lower than the stored vector will be once all updates that it admitted are applied.
 
 use std::collections::HashMap;
 
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES};
 use conclave_types::{DocumentNumber, Fit, UpdateClocks, YjsClient};
 
-/// Clocks that one document's vector remembers; more are forgotten, which costs reads, and while something is in flight
-/// early refusals. Few clients write to a document at the same time.
+/// Maximum number of client clocks cached per document. Above it the cache is cleared, which costs reads and disables
+/// early refusals while updates are in flight. Few clients write to a document at the same time.
 const MAX_CLOCKS: usize = 256;
-/// What deletions may take beyond a document's limit, until compaction has made room of them: two updates as large as
-/// there may be.
+/// Bytes by which deleting updates may exceed the document size limit until document compaction frees space: two
+/// updates of maximum size.
 const MAX_DELETION_BYTES: u64 = 2 * MAX_UPDATE_BYTES as u64;
 
-/// A document of one path, as the tables have it now.
+/// Read access to the stored state of the document at one path.
 pub trait Stored {
     type Error;
 
     /// The document at the path.
     fn document(&self) -> Result<Option<DocumentNumber>, Self::Error>;
-    /// A client's clock in it; 0 for an unknown client.
+    /// Returns a Yjs client's clock in the document; 0 for an unknown client.
     fn clock(&self, document: DocumentNumber, client: YjsClient) -> Result<u64, Self::Error>;
-    /// What counts against the document's quota.
+    /// Returns the bytes that count against the document's quota.
     fn bytes(&self, document: DocumentNumber) -> Result<u64, Self::Error>;
 }
 
-/// What is to become of an update.
+/// Result of the admission check for an update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It counts as in flight now.
+    /// The update is admitted and now counts as in flight.
     Propose,
-    /// It builds on what is neither stored nor in flight.
+    /// The update depends on content that is neither stored nor in flight.
     Gap,
-    /// The document would be over its limit, at so many bytes.
+    /// The document would grow to `bytes`, which exceeds its limit.
     TooLarge { bytes: u64 },
 }
 
-/// The vector of one path.
+/// The admitted state vector and in-flight counters of one document path.
 #[derive(Debug, Default)]
 pub struct Admitted {
     known: Option<Known>,
@@ -65,7 +66,7 @@ struct Known {
 }
 
 impl Admitted {
-    /// Judges an update of so many bytes.
+    /// Decides whether to propose an update of size `bytes`.
     pub fn judge<S: Stored>(&mut self, update: &UpdateClocks, bytes: u64, stored: &S) -> Result<Verdict, S::Error> {
         if self.known.as_ref().is_some_and(|known| known.clocks.len() > MAX_CLOCKS) {
             self.known = None;
@@ -93,8 +94,8 @@ impl Admitted {
         Ok(Verdict::Propose)
     }
 
-    /// Whether an update may go into a full document: it inserts nothing that is not there. What deletes is stored, and
-    /// has an allowance; what is known is not.
+    /// True if a full document may accept the update, because it inserts no new content. A deleting update is stored
+    /// and must fit in the deletion allowance; an update that is already known is not stored.
     fn takes_when_full<S: Stored>(
         &mut self,
         update: &UpdateClocks,
@@ -113,7 +114,7 @@ impl Admitted {
         Ok(!update.deletes || all_bytes <= MAX_DOCUMENT_BYTES + MAX_DELETION_BYTES)
     }
 
-    /// Takes in what the tables hold by now; for a reader who knows that they hold all that was acknowledged.
+    /// Refreshes the vector from the tables. The caller must know that they contain all acknowledged updates.
     pub fn refresh<S: Stored>(&mut self, stored: &S) -> Result<(), S::Error> {
         if self.in_flight == 0 {
             self.known = Some(Known::read(stored)?);
@@ -135,7 +136,7 @@ impl Admitted {
         Ok(())
     }
 
-    /// An update that was in flight is applied.
+    /// Records that an in-flight update was applied.
     pub fn applied(&mut self, bytes: u64) {
         self.landed(bytes);
         if let Some(known) = &mut self.known {
@@ -143,13 +144,13 @@ impl Admitted {
         }
     }
 
-    /// An update that was in flight was refused, or nobody knows.
+    /// Records that an in-flight update was refused or that its outcome is unknown.
     pub fn failed(&mut self, bytes: u64) {
         self.landed(bytes);
         self.known = None;
     }
 
-    /// The path's document is another now, or gone.
+    /// Invalidates the vector because the path's document was replaced or deleted.
     pub fn forget(&mut self) {
         self.known = None;
     }
@@ -167,7 +168,7 @@ impl Known {
         Ok(Known { document, clocks: HashMap::new(), stored_bytes })
     }
 
-    /// A client's clock, read when it is first asked for: what this leadership admitted raised it here already.
+    /// Returns a client's clock, reading it from storage on first use. Cached clocks include the admitted updates.
     fn clock<S: Stored>(&mut self, client: YjsClient, stored: &S) -> Result<u64, S::Error> {
         if let Some(clock) = self.clocks.get(&client) {
             return Ok(*clock);
@@ -207,7 +208,7 @@ mod tests {
 
     use super::*;
 
-    /// Tables that a test moves by hand.
+    /// Fake tables that a test modifies directly.
     #[derive(Default)]
     struct Tables {
         document: Cell<Option<DocumentNumber>>,
@@ -339,7 +340,7 @@ mod tests {
         }
         let insertion = UpdateClocks { deletes: true, ..adds(1, 9, 10) };
         assert_eq!(judge(&mut admitted, &insertion, &tables), Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 });
-        // The same while nobody knows what the document will hold.
+        // The same holds while the admitted vector is unknown.
         admitted.failed(10);
         for update in [&deletion, &answer, &adds(1, 0, 9)] {
             assert_eq!(judge(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
@@ -374,17 +375,17 @@ mod tests {
         assert!(admitted.known.is_none());
     }
 
-    /// What may happen to one document at the path.
+    /// One step of the property test, acting on the document at the path.
     #[derive(Debug, Clone)]
     enum Step {
         Push {
             update: UpdateClocks,
         },
-        /// The oldest update in flight reaches apply.
+        /// The oldest update in flight is applied.
         Apply,
-        /// The newest one is lost on its way.
+        /// The newest update in flight is lost.
         Lose,
-        /// Another document is at the path, with nothing in it.
+        /// The document is replaced by an empty one.
         Replace,
     }
 

@@ -1,12 +1,12 @@
-//! Versions that the leader makes by itself while documents are edited.
+//! Creates document versions automatically on the leader while documents are edited.
 //!
-//! The first edit of a document begins its interval; at the end of it the document becomes a version, whatever came
-//! meanwhile, and the next edit begins another. So a version holds the end of a short burst of work, long work has one for
-//! each interval, and a document that nobody edits has none and costs nothing.
+//! The first edit of a document starts an interval. At its end a version is saved, and the next edit starts a new
+//! interval. So a short burst of edits gets one version, continuous editing gets one per interval, and an unedited
+//! document costs nothing.
 //!
-//! Every replica notes what is edited, because any may lead next. What is noted is memory: when all replicas start anew, a
-//! document has its next version one interval after its next edit. A leader that finds a document noted too long ago looks
-//! first whether there is anything new ([`is_saved`]).
+//! Every replica tracks edited documents, because any may become leader. The tracking is in memory only: after all
+//! replicas restart, a document gets its next version one interval after its next edit. A leader's record may be
+//! outdated, so it first checks for unsaved updates ([`is_saved`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +22,18 @@ use crate::faults::Fault;
 use crate::shard::leadership::Leading;
 use crate::shard::{LeaderTask, Shard, broken};
 
-/// How long a document is edited before it becomes a version, unless a host is told otherwise.
+/// Default time from a document's first edit to its automatic version.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
-/// Between two looks at what is noted: what is due about the same time is done together.
+/// Minimum time between two checks, so that versions due at about the same time are saved together.
 const REST: Duration = Duration::from_secs(1);
 
-/// The task that each leadership of a shard runs to make versions at this interval.
+/// Returns the leader task that saves document versions at the given interval.
 pub fn task(interval: Duration) -> LeaderTask {
     Box::new(move |shard, leading| Box::pin(run(shard, leading, interval)))
 }
 
-/// Makes versions until the leadership ends.
+/// Saves versions until this replica stops being leader.
 async fn run(shard: Arc<Shard>, leading: Arc<Leading>, interval: Duration) {
     let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
     let saving = async {
@@ -46,7 +46,7 @@ async fn run(shard: Arc<Shard>, leading: Arc<Leading>, interval: Duration) {
             tokio::time::sleep(Duration::from_millis(left).max(REST)).await;
             for key in shard.edited().take_until(leading.time.stamp().minus_ms(interval_ms)) {
                 if let Err(reason) = save(&shard, &leading, key).await {
-                    debug!(reason = %reason.message, "a document has no new version");
+                    debug!(reason = %reason.message, "automatic document version was not saved");
                 }
             }
         }
@@ -69,7 +69,7 @@ async fn save(shard: &Shard, leading: &Leading, (room, document): DocumentKey) -
     }
 }
 
-/// Whether nothing was pushed since the newest version. Apply knows for sure; this spares the log from asking it.
+/// True if no update was pushed since the newest version. Apply checks this too; checking here avoids a log entry.
 fn is_saved(whole: &Whole, updates: u64) -> Result<bool, Fault> {
     let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))

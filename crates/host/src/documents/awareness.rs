@@ -1,12 +1,12 @@
-//! Awareness: where somebody is in a document. The newest of each source is kept for those who open the document later;
-//! memory of the leadership, never on disk.
+//! Distributes Yjs awareness, such as cursor positions in a document. The leader keeps each source's latest payload in
+//! memory, never on disk, for clients that open the document later.
 //!
-//! A source is a session, so that two windows of one participant are told apart, or the participant of a unary call.
-//! What a session shows goes with its orderly end. A stream that breaks takes nothing away, because the session comes
-//! back: what it showed expires if it does not. A document that is renamed shows under its old path what was sent
-//! before.
+//! A source is a session, which distinguishes two windows of one participant, or the participant of a unary call. A
+//! session's awareness is removed when the session ends cleanly. A broken stream removes nothing, because the session
+//! may resume; if it does not, its awareness expires. After a rename, awareness sent earlier keeps the document's old
+//! path.
 //!
-//! Publishing happens under the lock, so that viewers see what each source sends in order.
+//! Events are published under the lock, so that viewers see each source's payloads in order.
 
 mod sources;
 
@@ -28,22 +28,22 @@ use crate::shard::time::ShardTime;
 
 use sources::{Source, Sources};
 
-/// The awareness of a leadership's documents.
+/// Awareness state of all documents of a shard, held by its leader.
 pub struct Awareness {
     time: Arc<ShardTime>,
     shown: Mutex<Showing>,
-    /// Something is due earlier than the task knows.
+    /// Wakes the background task when work is due before its current deadline.
     due: Notify,
 }
 
 #[derive(Default)]
 struct Showing {
     sources: Sources<Shown>,
-    /// What viewers must still be told has gone.
+    /// Removed sources whose removal has not yet been published to viewers.
     gone: Vec<(Source, Shown)>,
 }
 
-/// What a source shows.
+/// The latest awareness of one source.
 #[derive(Clone)]
 struct Shown {
     path: DocumentPath,
@@ -57,7 +57,7 @@ impl Awareness {
         Awareness { time, shown: Mutex::default(), due: Notify::new() }
     }
 
-    /// What is shown in a document now. What is published later may be in it already.
+    /// Returns a document's current awareness. The result may include events that a listener also receives later.
     pub fn snapshot(&self, room: RoomUid, document: DocumentNumber) -> Vec<Arc<Published>> {
         let now = self.time.stamp();
         let shown = self.shown.lock();
@@ -67,7 +67,7 @@ impl Awareness {
         shown.sources.shown(now, (room, document)).map(|shown| shown.event.clone()).collect()
     }
 
-    /// A session ended properly: what it shows is gone.
+    /// Removes the awareness of a session that ended cleanly.
     pub fn session_left(&self, session: SessionId) {
         let mut shown = self.shown.lock();
         let gone = shown.sources.hide_session(session, session_number(session));
@@ -77,7 +77,7 @@ impl Awareness {
         }
     }
 
-    /// A room was deleted: nobody is told.
+    /// Drops the awareness of a deleted room without notifying viewers.
     pub fn forget_room(&self, room: RoomUid) {
         self.shown.lock().sources.forget_room(room);
     }
@@ -111,7 +111,7 @@ impl Awareness {
         let (leaves, bytes) = (payload.is_empty(), payload.len());
         let event = Arc::new(published(now, source, &path, participant, session, payload));
         let mut showing = self.shown.lock();
-        // What has gone was there before.
+        // Publish pending removals first, because they happened before this payload.
         showing.publish_gone(hub, now);
         if leaves {
             showing.sources.hide(source);
@@ -129,7 +129,7 @@ impl Awareness {
         hub.publish(room, Channel::Document(document), [event])
     }
 
-    /// Publishes what has gone and what has expired, and returns when the next expires.
+    /// Publishes removals and expiries, and returns the time of the next expiry check.
     fn publish_due(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         let mut showing = self.shown.lock();
@@ -140,7 +140,7 @@ impl Awareness {
         showing.sources.next()
     }
 
-    /// Tells viewers what has gone, until it is dropped.
+    /// Publishes removals and expiries to viewers until this future is dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
             let next = self.publish_due(hub);
@@ -200,7 +200,7 @@ fn source_number(session: Option<SessionId>, participant: &ParticipantName) -> u
     match session {
         Some(session) => session_number(session),
         None => {
-            // It must stay the same only as long as the leadership, because all that it names is its memory.
+            // The hash needs to be stable only on this leader, because awareness is kept only in its memory.
             let mut hasher = DefaultHasher::new();
             participant.as_str().hash(&mut hasher);
             hasher.finish()

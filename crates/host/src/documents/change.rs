@@ -1,12 +1,12 @@
-//! Changes by programs without a CRDT: the leader makes the update that a client would have made.
+//! Applies edits from clients that have no CRDT library: the leader generates the Yjs update for them.
 //!
-//! It makes it as a Yjs client of its own, one for each document and leadership, drawn at random, and one change of a
-//! document at a time: the same clock of a client must never stand for two updates. When nobody knows what became of a
-//! change, that client makes no other.
+//! The leader uses a random Yjs client id per document and leadership, and makes one change per document at a time,
+//! because a client's clock must never identify two different updates. If the outcome of a change is unknown, its
+//! client id is not used again.
 //!
-//! A client edits one document only. The room knows copies of former documents by the clients that wrote in them
-//! ([`conclave_room::read::is_copy_of_former_document`]). If two documents had the same client, an old copy of one would
-//! count as a copy of the other.
+//! A client id is used for one document only. The room recognizes copies of former documents by the clients that wrote
+//! to them ([`conclave_room::read::is_copy_of_former_document`]). If two documents shared a client, an old copy of one
+//! would count as a copy of the other.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::Leading;
 
-/// A document and what is done with it.
+/// A requested change and the document that it applies to.
 pub struct Changing {
     pub room: RoomUid,
     pub path: DocumentPath,
@@ -35,8 +35,8 @@ pub struct Changing {
     pub change: Change,
 }
 
-/// A change on its way into the log. No other of the document begins before it is dropped, and if it is dropped without
-/// its outcome, nothing more is made as its client.
+/// A change that is being proposed. It blocks other changes of the document until it is dropped. If it is dropped
+/// before its outcome is known, its Yjs client id is discarded.
 pub struct Changed {
     pub operation: conclave_room::Operation,
     pushing: Option<Pushing>,
@@ -44,7 +44,7 @@ pub struct Changed {
 }
 
 impl Changed {
-    /// What became of it is known.
+    /// Records the change's outcome.
     pub fn settled(mut self, outcome: &Outcome) {
         let Some(pushing) = self.pushing.take() else { return };
         pushing.settled(outcome);
@@ -59,14 +59,14 @@ impl Drop for Changed {
     }
 }
 
-/// What there is to do for a change.
+/// Result of preparing a change.
 pub enum Prepared {
     Propose(Box<Changed>),
-    /// The document is so already, at this revision.
+    /// The change has no effect. Contains the document's current revision.
     Same(u64),
 }
 
-/// Makes the update of a change, from what the document holds by now.
+/// Generates the Yjs update for a change from the document's current content.
 pub async fn prepare(shard: &Arc<Shard>, leading: &Leading, changing: Changing) -> Result<Prepared, Fault> {
     let Changing { room, path, create, author, change } = changing;
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
@@ -79,7 +79,7 @@ pub async fn prepare(shard: &Arc<Shard>, leading: &Leading, changing: Changing) 
     let (bytes, client) = (whole.header()?.bytes(), client(&mut writer, found.number)?);
     let update = shard.workers().load(bytes, move || update(&whole, client, &change)).await??;
     let Some(update) = update else { return Ok(Prepared::Same(found.revision.0)) };
-    // The document is there. If it is deleted before the update is applied, the update must not make another one.
+    // The document exists now. If it is deleted before the update is applied, the update must not recreate it.
     let (operation, pushing) = leading.documents.admit(shard, room, path, Some(false), author, update).await?;
     Ok(Prepared::Propose(Box::new(Changed { operation, pushing: Some(pushing), writer })))
 }
@@ -96,8 +96,8 @@ fn update(whole: &Whole, client: YjsClient, change: &Change) -> Result<Option<By
     })
 }
 
-/// Returns the client that edits this document. Draws a new one if the last client of the path edited another document.
-/// Numbers of clients have 32 bits, as Yjs draws them.
+/// Returns the Yjs client id for editing this document. Picks a new random id if the path's last id belonged to another
+/// document. Ids have 32 bits, as in Yjs.
 pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<YjsClient, Fault> {
     if let Some(known) = writer.as_ref().filter(|known| known.document == document) {
         return Ok(known.client);

@@ -1,16 +1,16 @@
-//! Compacts documents and sweeps what is left of those that are gone, on this replica alone.
+//! Compacts documents and removes the leftover data of deleted ones, locally on this replica.
 //!
-//! Every replica does this for itself, whether it leads or not; nothing of it is proposed. A document's base and the
-//! updates behind it are read from one view of the store, merged on the workers, and put in the place of the old base in
-//! one write between two entries ([`conclave_raft::Group::write_local`]), guarded by the header that they were read
-//! with. What the document means does not change by that, so nobody is told.
+//! Every replica does this independently; nothing is proposed. A document's base and its later updates are read from
+//! one view of the store and merged on the worker pool. The result replaces the old base in one write between two
+//! applied entries ([`conclave_raft::Group::write_local`]), provided that the header is unchanged. The document's
+//! content stays the same, so no event is published.
 //!
-//! Crash between any two lines: before the write nothing has happened; the write is one batch; after it only marks are
-//! lost, which the next updates make again. A sweep finds what it removes by looking, so one that broke off is done
-//! again at the start of the shard.
+//! Crash safety: nothing changes before the write, and the write is one batch. A crash after it loses only marks, which
+//! later updates recreate. A sweep finds leftover data by scanning, so an interrupted sweep is repeated when the shard
+//! starts.
 //!
-//! Bounds: one document of a shard at a time, one a core of the host; each at most every [`REST`]. A document that cannot
-//! be compacted is left as it is, which is only longer to send.
+//! Limits: one document at a time per shard, one per core of the host, and each document at most once per [`REST`]. A
+//! document that cannot be compacted is left unchanged, which only makes it larger to send.
 
 mod compaction;
 mod sweep;
@@ -27,9 +27,9 @@ use crate::shard::Shard;
 
 use compaction::{Compacted, compact};
 
-/// Between two compactions of a document, and two sweeps: what comes meanwhile is done together.
+/// Minimum time between two compactions of a document, or two sweeps. Requests in between are coalesced.
 const REST: Duration = Duration::from_secs(5);
-/// Documents of which it is remembered that they could not be compacted.
+/// Maximum number of documents whose failed compaction is remembered.
 const MAX_FAILED: usize = 1_024;
 
 /// Compacts and sweeps until it is dropped.
@@ -47,14 +47,14 @@ pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     }
 }
 
-/// What rests between two times.
+/// A rate-limited unit of work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
     Compact(DocumentKey),
     Sweep,
 }
 
-/// Until when, on the monotonic clock, and whether it is wanted again then.
+/// A task's cooldown: its end on the monotonic clock, and whether the task was requested again meanwhile.
 #[derive(Debug, Clone, Copy)]
 struct Rest {
     until: Duration,
@@ -64,14 +64,14 @@ struct Rest {
 struct Compactor {
     shard: Arc<Shard>,
     clock: Arc<dyn Clock>,
-    /// What was done within the last [`REST`].
+    /// Cooldowns of the tasks that ran within the last [`REST`].
     resting: BTreeMap<Task, Rest>,
-    /// Documents that could not be compacted, and the updates that they had then.
+    /// Documents whose compaction failed, with their update count at that time.
     failed: HashMap<DocumentKey, u64>,
 }
 
 impl Compactor {
-    /// Waits for marks, or for the end of a rest of something that was wanted meanwhile.
+    /// Waits until new work is marked, or until the cooldown of a requested task ends.
     async fn next_work(&mut self) -> Work {
         loop {
             let now = self.clock.monotonic();
@@ -93,7 +93,7 @@ impl Compactor {
         }
     }
 
-    /// What has rested long enough and is wanted again; what is not wanted is forgotten.
+    /// Removes expired cooldowns and returns the tasks that were requested during them.
     fn rested(&mut self, now: Duration) -> Work {
         let mut work = Work::default();
         self.resting.retain(|task, rest| {
@@ -110,7 +110,7 @@ impl Compactor {
         work
     }
 
-    /// Whether a task may be done now; it rests from now on, or is wanted at the end of its rest.
+    /// Returns true and starts a cooldown if the task may run now. Otherwise defers it to the end of its cooldown.
     fn begins(&mut self, task: Task) -> bool {
         let now = self.clock.monotonic();
         match self.resting.get_mut(&task) {
@@ -129,9 +129,9 @@ impl Compactor {
         let updates = match compaction::due(&self.shard, key) {
             Ok(Some(updates)) => updates,
             Ok(None) => return,
-            Err(reason) => return error!(shard = self.shard.id().0, %reason, "a document's tail cannot be looked at"),
+            Err(reason) => return error!(shard = self.shard.id().0, %reason, "cannot check a document's update count"),
         };
-        // Whatever it was that could not be merged is still there: tried again when the document has doubled.
+        // The data that failed to merge is still there, so retry only after the update count has doubled.
         if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.begins(Task::Compact(key)) {
             return;
         }
@@ -158,7 +158,7 @@ impl Compactor {
 
     async fn sweep(&mut self) {
         if let Err(reason) = sweep::sweep(&self.shard).await {
-            error!(shard = self.shard.id().0, %reason, "what is left of deleted documents cannot be removed");
+            error!(shard = self.shard.id().0, %reason, "cannot remove leftover data of deleted documents");
         }
     }
 }

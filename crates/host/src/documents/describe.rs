@@ -1,4 +1,4 @@
-//! What a document holds, as JSON, and which documents there are.
+//! Returns a document's content as JSON, and lists a room's documents.
 
 use std::sync::Arc;
 
@@ -16,10 +16,11 @@ use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};
 
-/// Documents read at once while a page is gathered.
+/// Number of documents read per step while a page is filled.
 const LIST_STEP: usize = 1_000;
 
-/// A document as JSON, or a value of it, now or at a version, made on the workers: it has to be loaded for that.
+/// Returns a document, or one value in it, as JSON, either current or at a version. The document must be loaded, so
+/// this runs on the worker pool.
 pub async fn describe(
     shard: &Shard,
     room: RoomUid,
@@ -70,8 +71,8 @@ fn json(whole: &Whole, source: &Source) -> Result<Arc<str>, Fault> {
     Ok(value.to_string().into())
 }
 
-/// One page of the documents that the claims allow. Those between that they do not allow are passed over, so a page costs
-/// at most the room's documents; the next page's token names nothing that was not listed.
+/// Returns one page of the documents that the claims allow. Other documents are skipped, so a page may scan all
+/// documents of the room. The page token never reveals a document that was not listed.
 pub async fn list(
     shard: &Shard,
     room: RoomUid,

@@ -1,4 +1,4 @@
-//! Documents that wait for an automatic version. Every replica notes them, because any may lead next.
+//! Tracks documents that await an automatic version. Every replica does so, because any may become leader.
 
 use std::collections::HashMap;
 
@@ -9,10 +9,10 @@ use tokio::sync::Notify;
 
 use crate::documents::marks::DocumentKey;
 
-/// Documents that are noted; with more, all are forgotten and begin with their next edit.
+/// Maximum number of tracked documents. At the limit all are dropped, and each is tracked again from its next edit.
 const MAX_EDITED: usize = 16_384;
 
-/// Documents that were edited since their last version, and when first, on the applied clock.
+/// Documents edited since their last version, each with the log timestamp of its first such edit.
 #[derive(Debug, Default)]
 pub struct Edited {
     documents: Mutex<HashMap<DocumentKey, Timestamp>>,
@@ -20,7 +20,7 @@ pub struct Edited {
 }
 
 impl Edited {
-    /// Takes in what entries did. On the thread that applies, for each update.
+    /// Records the document updates among `effects`. Runs on the apply thread for every update.
     pub fn note(&self, effects: &[Effect]) {
         let mut noted = None;
         for effect in effects {
@@ -39,7 +39,7 @@ impl Edited {
         }
     }
 
-    /// Waits for the first edit after a time without any.
+    /// Waits until a document is edited while none was tracked.
     pub async fn noted(&self) {
         self.wake.notified().await;
     }
@@ -48,7 +48,7 @@ impl Edited {
         self.documents.lock().values().min().copied()
     }
 
-    /// Takes those that were edited first at this time or before.
+    /// Removes and returns the documents whose first edit was at or before `time`.
     pub fn take_until(&self, time: Timestamp) -> Vec<DocumentKey> {
         let mut noted = self.documents.lock();
         let due: Vec<_> = noted.iter().filter(|(_, first)| **first <= time).map(|(key, _)| *key).collect();

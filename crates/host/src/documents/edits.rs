@@ -1,4 +1,4 @@
-//! Changes of documents by programs.
+//! Validates text edit and JSON Patch requests and converts them into document changes.
 
 use conclave_document::change::{Patch, TextEdit};
 use conclave_document::{Change, ChangeError};
@@ -7,9 +7,9 @@ use conclave_types::limits::MAX_UPDATE_BYTES;
 
 use crate::faults::Fault;
 
-/// Most edits of one request.
+/// Maximum number of edits in one request.
 const MAX_EDITS: usize = 1_000;
-/// Most bytes of a root type's name.
+/// Maximum length of a Yjs root type's name, in bytes.
 const MAX_ROOT_BYTES: usize = 255;
 
 pub fn text_change(root: String, edits: Vec<v1::TextEdit>) -> Result<Change, Fault> {
@@ -37,7 +37,7 @@ pub fn patch_change(patch: &str) -> Result<Change, Fault> {
     Patch::parse(patch).map(Change::Patch).map_err(|error| match error {
         ChangeError::TooLarge { bytes } => Fault::too_large("patch", MAX_UPDATE_BYTES, bytes),
         ChangeError::Invalid { field, rule } => Fault::field_invalid(&field, &rule),
-        // Parsing has no document.
+        // These errors need a document, so parsing cannot produce them.
         ChangeError::TestFailed(_) | ChangeError::Document(_) => Fault::internal("patch"),
     })
 }

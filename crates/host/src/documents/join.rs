@@ -1,8 +1,8 @@
-//! What somebody lacks who opens a document.
+//! Computes the updates that a client is missing when it opens a document.
 //!
-//! All of one answer is read from one view of the store: the base as this replica has compacted it, the updates behind
-//! it, and the clocks of both. No document is loaded; the base is cut to what is missing, updates are sent whole.
-//! A small document is answered at once, a larger one on the workers.
+//! The answer is read from one view of the store: this replica's compacted base, the later updates, and the clocks of
+//! both. No Yjs document is loaded; the base is diffed against the client's state vector, and updates are sent whole. A
+//! small document is handled inline, a larger one on the worker pool.
 
 use std::sync::Arc;
 
@@ -18,24 +18,24 @@ use crate::faults::Fault;
 use crate::shard::tables::EngineTables;
 use crate::shard::{Shard, broken};
 
-/// Documents up to here are read and cut at once.
+/// Maximum size of a document that is read and diffed inline instead of on the worker pool.
 const INLINE_BYTES: u64 = 32 << 10;
 
-/// What somebody has of a document.
+/// The part of a document that a client already has.
 #[derive(Debug, Clone)]
 pub enum Joining {
-    /// What this state vector says; empty for nothing.
+    /// The content described by this state vector; empty if the client has nothing.
     Vector(Clocks),
     /// Everything up to this revision of the room.
     After(Revision),
 }
 
-/// What brings a reader up to `revision`.
+/// The updates that bring a reader up to `revision`.
 #[derive(Debug)]
 pub struct Joined {
-    /// In order; merging them in another changes nothing.
+    /// Updates in revision order. Merging them in any other order gives the same result.
     pub updates: Vec<JoinedUpdate>,
-    /// The room's revision of this state.
+    /// The room's revision at the time of the read.
     pub revision: Revision,
     /// The document's state vector, Yjs v1.
     pub vector: Bytes,
@@ -43,18 +43,18 @@ pub struct Joined {
 
 #[derive(Debug)]
 pub struct JoinedUpdate {
-    /// Of the push; for a state the revision that it brings the document up to.
+    /// Revision of the push. For a compacted state, the last revision that it includes.
     pub revision: Revision,
     pub time: Timestamp,
-    /// None for a state.
+    /// The author; `None` for a compacted state.
     pub participant: Option<ParticipantName>,
     pub session: Option<SessionId>,
     pub update: Bytes,
-    /// It is the compacted part of the document, or of what lacks of it, rather than one push.
+    /// True if this is the document's compacted base, or the missing part of it, rather than one pushed update.
     pub state: bool,
 }
 
-/// What a reader lacks of a document of a room.
+/// Returns the updates of a document that a reader is missing.
 pub async fn join(shard: &Arc<Shard>, room: RoomUid, document: DocumentNumber, have: Joining) -> Result<Joined, Fault> {
     let whole = Whole::of(shard, room, document);
     if whole.header()?.bytes() <= INLINE_BYTES {
@@ -71,16 +71,16 @@ pub struct Whole {
     pub document: DocumentNumber,
 }
 
-/// What stands before a document's content.
+/// A document's metadata, without its content.
 pub struct Header {
-    /// The room's.
+    /// The room's revision.
     pub revision: Revision,
     pub document: DocumentView,
     pub local: Option<LocalHeader>,
 }
 
 impl Header {
-    /// Bytes of the base and of the updates behind it.
+    /// Returns the size of the base plus the later updates.
     pub fn bytes(&self) -> u64 {
         let (base, held) = self.local.as_ref().map_or((0, 0), |local| (local.base_bytes, local.bytes));
         base + self.document.bytes.saturating_sub(held)
@@ -111,7 +111,7 @@ impl Whole {
         Ok(Header { revision: self.revision()?, document, local })
     }
 
-    /// The room's revision. A room that is being deleted has none, and what is left of its documents is being swept.
+    /// Returns the room's revision. Fails for a room that is being deleted, whose documents may be partly removed.
     fn revision(&self) -> Result<Revision, Fault> {
         let revision = read::revision(&self.tables(), self.group, self.room).map_err(broken)?;
         revision.ok_or_else(|| refused(Refusal::RoomNotFound))
@@ -121,7 +121,7 @@ impl Whole {
         read::document_clocks(&self.tables(), self.group, self.room, self.document).map_err(broken)
     }
 
-    /// The base, if there is one, and all updates behind it.
+    /// Returns the base, if any, and all later updates.
     pub fn content(&self, header: &Header) -> Result<(Option<Bytes>, Vec<StoredUpdate>), Fault> {
         Ok((self.base()?, self.updates(header.base_revision())?))
     }
@@ -147,7 +147,7 @@ impl Whole {
         Ok(Joined { updates, revision: header.revision, vector: encode_state_vector(&self.clocks()?) })
     }
 
-    /// What a reader with this vector lacks.
+    /// Returns the updates that a reader with this state vector is missing.
     fn missing(&self, header: &Header, vector: &Clocks) -> Result<Vec<JoinedUpdate>, Fault> {
         let (base, behind) = self.content(header)?;
         let mut updates = Vec::with_capacity(behind.len() + 1);
@@ -169,7 +169,7 @@ fn pushed(stored: StoredUpdate) -> JoinedUpdate {
     JoinedUpdate { revision, time, participant: Some(author), session, update, state: false }
 }
 
-/// What was checked before it was stored can no longer be read: a bug or damage.
+/// Logs and returns an internal error for stored data that no longer decodes, which means a bug or corruption.
 pub(super) fn unreadable(reason: &dyn std::error::Error) -> Fault {
     error!(%reason, "a stored document cannot be read");
     Fault::internal("document")

@@ -1,4 +1,4 @@
-//! Finds the document at a path, and makes it if the caller asks for that.
+//! Finds the document at a path, and creates it on request.
 
 use conclave_room::operation::CreateDocument;
 use conclave_room::{Command, DocumentView, Operation, Origin, Outcome, read};
@@ -9,8 +9,8 @@ use crate::faults::{self, Fault};
 use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
-/// The document at a path; makes it when it is missing and `create` says so. That there is none is said only after a read
-/// barrier, because a deposed leader may be behind.
+/// Returns the document at a path, creating it if it is missing and `create` is set. Reports "not found" only after a
+/// read barrier, because a deposed leader may be stale.
 pub async fn open(
     shard: &Shard,
     leading: &Leading,
@@ -34,11 +34,11 @@ pub async fn open(
     } else {
         shard.read_barrier().await?;
     }
-    // Gone again, if somebody deleted or renamed it in this moment.
+    // The document may have been deleted or renamed concurrently.
     find(shard, room, path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))
 }
 
-/// The document at a path, as this replica has it.
+/// Returns the document at a path from this replica's local state.
 pub fn find(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<Option<DocumentView>, Fault> {
     read::document(&shard.snapshot_tables(), shard.group_id(), room, path).map_err(broken)
 }

@@ -1,8 +1,7 @@
-//! What applied entries leave to do for the compactor.
+//! Collects work for the document compactor from applied entries.
 //!
-//! Told on the thread that applies, for each update, so it only counts; the tables are looked at when a document has
-//! gathered enough to be worth it. A mark that is lost, at a restart or because there are too many, is made again by
-//! the next updates.
+//! This runs on the apply thread for every update, so it only counts. The compactor reads the tables once a document
+//! has accumulated enough updates. If a mark is lost, by a restart or at the limit, later updates recreate it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,15 +10,15 @@ use conclave_types::{DocumentNumber, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// A document's updates before its tail is looked at: an eighth of what makes compaction worth while, or less.
+/// Number of updates after which the compactor checks a document: at most an eighth of the compaction threshold.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
-/// Documents with marks; more are forgotten.
+/// Maximum number of marked documents; marks beyond it are dropped.
 const MAX_MARKED: usize = 16_384;
 
 pub type DocumentKey = (RoomUid, DocumentNumber);
 
-/// Marks of one replica.
+/// Pending compaction and sweep requests of one replica.
 #[derive(Debug, Default)]
 pub struct Marks {
     marked: Mutex<Marked>,
@@ -39,12 +38,12 @@ struct Count {
     bytes: usize,
 }
 
-/// What there is to do.
+/// Work for the document compactor.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Work {
-    /// Documents whose tails may be long.
+    /// Documents that may have enough updates to be compacted.
     pub ripe: HashSet<DocumentKey>,
-    /// Documents or versions may be gone whose local data is still there.
+    /// True if deleted documents or versions may have left local data to remove.
     pub dropped: bool,
 }
 
@@ -55,7 +54,7 @@ impl Work {
 }
 
 impl Marks {
-    /// Takes in what entries did that are readable now.
+    /// Records the effects of entries that have been applied and are readable.
     pub fn mark(&self, effects: &[Effect]) {
         let mut marked = None;
         let mut is_work = false;
@@ -80,20 +79,20 @@ impl Marks {
         }
     }
 
-    /// A document is to be looked at, however little it has gathered.
+    /// Asks the compactor to check a document, however few updates it has accumulated.
     pub fn look_at(&self, document: DocumentKey) {
         if self.marked.lock().ripen(document) {
             self.wake.notify_one();
         }
     }
 
-    /// The whole state is another: nobody knows what of it is left over.
+    /// Requests a sweep after the whole state was replaced, because any local data may now be obsolete.
     pub fn mark_all(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();
     }
 
-    /// Waits until there is something to do, and takes it.
+    /// Waits until there is work, then removes and returns it.
     pub async fn work(&self) -> Work {
         loop {
             let work = self.marked.lock().take();
@@ -106,7 +105,7 @@ impl Marks {
 }
 
 impl Marked {
-    /// Counts an update; whether its document is to be looked at now.
+    /// Counts an update. Returns true if the compactor should now check its document.
     fn count(&mut self, key: DocumentKey, bytes: usize) -> bool {
         if self.counted.len() >= MAX_MARKED {
             self.counted.clear();

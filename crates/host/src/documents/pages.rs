@@ -1,8 +1,9 @@
-//! JSON that is too large for one answer, read in pages: pieces of its text, one behind the other.
+//! Splits a document's JSON text into pages when it is too large for one response.
 //!
-//! All pages are of one state of the document, which the first page's token names. To make the JSON the document has to be
-//! loaded, so a host keeps the last that it has cut, until its last page is read. One that is gone is made again from the
-//! updates that were there; once they are compacted with later ones the reader has to begin again.
+//! All pages come from one revision of the document, which the page token names. Generating the JSON requires loading
+//! the document, so a host caches the most recently paged JSON until its last page is read. On a cache miss the JSON is
+//! regenerated from the updates up to that revision. If those were compacted with later ones, the reader must start
+//! again.
 
 use std::sync::Arc;
 
@@ -13,24 +14,24 @@ use parking_lot::Mutex;
 
 use crate::faults::Fault;
 
-/// Fewest bytes of a page: each costs a call.
+/// Minimum page size, because each page costs one call.
 const MIN_PAGE_BYTES: usize = 1 << 10;
-/// Most bytes of JSON that a host keeps for the next page: twice the largest document. Longer JSON, which is full of escapes,
-/// is made again for each page.
+/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. Longer JSON, which is
+/// full of escapes, is regenerated for each page.
 const MAX_KEPT_BYTES: usize = 64 << 20;
 
-/// Which part of the JSON is asked for.
+/// The requested part of the JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// All of it, from a client that may not know of pages.
+    /// The entire JSON, for a client that may not support paging.
     Whole,
-    /// At most so many bytes from the beginning.
+    /// The first page, of at most `bytes`.
     First { bytes: usize },
-    /// Those from an offset on, of the document as it was at a revision.
+    /// A later page, starting at `offset` in the document's JSON as of `revision`.
     Next { bytes: usize, offset: usize, revision: Revision },
 }
 
-/// A piece of JSON, and the token for the next one; empty if there is none.
+/// One page of JSON and the token of the next page. The token is empty on the last page.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Page {
     pub json: String,
@@ -54,7 +55,7 @@ impl Part {
         parsed.ok_or_else(unknown_token)
     }
 
-    /// The revision of the document that is asked for; none for the present one.
+    /// Returns the requested revision of the document; `None` means the current one.
     pub fn revision(self) -> Option<Revision> {
         match self {
             Part::Next { revision, .. } => Some(revision),
@@ -89,14 +90,14 @@ fn too_large(bytes: usize) -> Fault {
     Fault { message, ..fault }
 }
 
-/// The state that a page belongs to cannot be told from later ones any more.
+/// Returns the error for a page whose revision of the document can no longer be reconstructed.
 pub fn outdated() -> Fault {
     let message =
         "the document has changed since its first page was read: begin again, or save a version and read that";
     Fault::new(ErrorReason::VersionNotFound, message)
 }
 
-/// What JSON was made of.
+/// Cache key: the document state and pointer from which JSON was generated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     pub group: GroupId,
@@ -107,7 +108,7 @@ pub struct Source {
     pub pointer: String,
 }
 
-/// The last JSON of a host of which pages are left to read.
+/// A host's single-entry cache of the most recent JSON that still has unread pages.
 #[derive(Debug, Default)]
 pub struct LastCut(Mutex<Option<(Source, Arc<str>)>>);
 
@@ -116,7 +117,7 @@ impl LastCut {
         self.0.lock().as_ref().filter(|(kept, _)| kept == source).map(|(_, json)| json.clone())
     }
 
-    /// Keeps the JSON for the pages after this one, or forgets it after its last.
+    /// Caches the JSON if more pages follow `page`, and evicts it after its last page.
     pub fn follow(&self, source: Source, json: Arc<str>, page: &Page) {
         let mut last = self.0.lock();
         if !page.next_page_token.is_empty() && json.len() <= MAX_KEPT_BYTES {

@@ -1,4 +1,4 @@
-//! What a leader keeps in memory for each document path.
+//! Holds the leader's in-memory state for each document path.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 
 use super::admitted::Admitted;
 
-/// Paths whose vectors are kept; when there are more, all that have nothing in flight are read again when they are used.
+/// Maximum number of cached state vectors. At the limit, those with no update in flight are evicted.
 const MAX_PATHS: usize = 1_024;
 
-/// Documents whose clients are remembered; when there are more, those that nobody changes now get another.
+/// Maximum number of cached Yjs client ids. At the limit, those of documents not being changed are evicted.
 const MAX_WRITERS: usize = 1_024;
 
-/// The client that edits the document of a path for programs. None after a change whose outcome is unknown.
+/// The Yjs client that the leader uses for server-side edits of a path. `None` after a change whose outcome is unknown.
 pub type Writer = Option<ProgramClient>;
 
 /// A Yjs client of the leader, and the document that it edits. Another document at the same path gets another client.
@@ -25,7 +25,7 @@ pub struct ProgramClient {
     pub(super) client: YjsClient,
 }
 
-/// The admitted vectors and the writers of one leadership.
+/// The leader's admitted state vectors and server-side Yjs clients, by document path.
 #[derive(Debug, Default)]
 pub struct Documents {
     paths: Mutex<Paths>,
@@ -36,7 +36,7 @@ type Writers = HashMap<(RoomUid, DocumentPath), Arc<tokio::sync::Mutex<Writer>>>
 type Paths = HashMap<(RoomUid, DocumentPath), Arc<Mutex<Admitted>>>;
 
 impl Documents {
-    /// Takes in what was applied: a path may stand for another document now. Only early refusals depend on it.
+    /// Invalidates the vectors of paths whose document was renamed or deleted. This affects only early refusals.
     pub fn follow(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
@@ -53,7 +53,7 @@ impl Documents {
         }
     }
 
-    /// The vector of a path; the same for everybody who holds it.
+    /// Returns the admitted vector of a path, shared by all callers.
     pub(super) fn at(&self, room: RoomUid, path: &DocumentPath) -> Arc<Mutex<Admitted>> {
         let mut paths = self.paths.lock();
         let key = (room, path.clone());
@@ -61,13 +61,13 @@ impl Documents {
             return admitted.clone();
         }
         if paths.len() >= MAX_PATHS {
-            // Whoever has something in flight, or is about to, holds it too.
+            // Keep the entries that are referenced by an update in flight or about to be admitted.
             paths.retain(|_, admitted| Arc::strong_count(admitted) > 1);
         }
         paths.entry(key).or_default().clone()
     }
 
-    /// Who edits a document for programs; the same for everybody who holds it.
+    /// Returns the lock and Yjs client for server-side edits of a path, shared by all callers.
     pub(super) fn writer(&self, room: RoomUid, path: &DocumentPath) -> Arc<tokio::sync::Mutex<Writer>> {
         let mut writers = self.writers.lock();
         let key = (room, path.clone());

@@ -1,11 +1,11 @@
-//! Makes a document read as it did, by updates like any other.
+//! Restores a document to an earlier version by pushing ordinary Yjs updates.
 //!
-//! The leader makes them as it makes the changes of programs ([`super::change`]): as its own Yjs client, one change of a
-//! document at a time. What the document held before becomes a version first, so that a restoration can be taken back.
+//! The leader generates them like other server-side edits ([`super::change`]): with its own Yjs client, one change per
+//! document at a time. The current content is first saved as a version, so that the restore can be undone.
 //!
-//! A restoration may be larger than one update. Then it goes in parts, and whoever reads meanwhile sees some of them; when
-//! the leadership ends between two, the rest is missing, and the same request sent again brings it: what is left to do is
-//! found by comparing, and only the last part stands for the whole.
+//! A restore that exceeds the update size limit is pushed in parts, and concurrent readers may see a partial result. If
+//! leadership is lost between two parts, retrying the request completes the restore: the remaining work is found by
+//! diffing, and only the last part carries the request id.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ use crate::fields;
 use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
-/// What a document is to read as.
+/// The version or time to which a document is restored.
 enum Wanted {
     Version(Revision),
     AsOf(Timestamp),
@@ -52,7 +52,7 @@ impl Wanted {
         }
     }
 
-    /// The version to restore; none where the document is so already.
+    /// Returns the version to restore, or `None` if the document has not changed since the requested time.
     fn find(&self, document: &DocumentView, versions: &[VersionView]) -> Result<Option<Revision>, Fault> {
         let found = match self {
             Wanted::AsOf(time) if document.update_time <= *time => return Ok(None),
@@ -63,7 +63,7 @@ impl Wanted {
     }
 }
 
-/// Who restores which document.
+/// Context of one restore request: the caller and the document.
 struct Restoring<'a> {
     shard: &'a Arc<Shard>,
     leading: &'a Leading,
@@ -91,7 +91,7 @@ pub async fn restore(
     let found = find(shard, room, &restoring.path)?;
     let document = found.ok_or_else(|| Fault::document_not_found(restoring.path.as_str()))?;
     let client = client(&mut writer, document.number)?;
-    // Nobody makes another update as this client unless all of these are known to be there.
+    // The Yjs client id is put back, and can be reused, only if all updates of the restore were applied.
     let used = writer.take();
     let response = restoring.run(&document, &wanted, client).await?;
     *writer = used;
@@ -99,7 +99,8 @@ pub async fn restore(
 }
 
 impl Restoring<'_> {
-    /// What became of the same request, if it was made before. Asked first, because others may have edited since.
+    /// Returns the stored result if this request is a retry. Checked first, because other clients may have edited
+    /// since.
     fn done_before(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
@@ -158,7 +159,7 @@ impl Restoring<'_> {
         Origin::Call { participant: self.claims.participant.clone() }
     }
 
-    /// Makes a version of what the document holds, unless there is one.
+    /// Saves the current content as a version, unless such a version exists.
     async fn save(&self, bytes: u64) -> Result<Revision, Fault> {
         let (room, path, label) = (self.room, self.path.clone(), String::new());
         let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
@@ -189,7 +190,7 @@ impl Restoring<'_> {
     }
 }
 
-/// The updates that make the document read as at a version, in the order in which they go; none if it does.
+/// Returns the updates that restore the document to `version`, in push order; empty if the content already matches.
 fn parts(whole: &Whole, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
     let (present, past) = (whole.content_at(None)?, whole.content_at(Some(version))?);
     let update = restored(state(&present), state(&past), client).map_err(|error| match error {

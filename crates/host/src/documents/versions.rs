@@ -1,4 +1,4 @@
-//! Versions of a document: saved, listed, deleted, read and compared.
+//! Creates, lists, deletes, reads and compares document versions.
 
 use std::sync::Arc;
 
@@ -19,7 +19,8 @@ use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};
 
-/// A version is of what the document holds when the command is applied; its size is what this replica sees now.
+/// Builds the operation that creates a version. The version captures the content at apply time, but its recorded size
+/// is the size that this replica sees now.
 pub fn admit_create(
     shard: &Shard,
     room: RoomUid,
@@ -35,7 +36,7 @@ pub fn admit_create(
     }
     let bytes = match find(shard, room, &path)? {
         Some(document) => Whole::of(shard, room, document.number).header()?.bytes(),
-        // Apply says so, which knows.
+        // Apply decides whether the document is really missing.
         None => 0,
     };
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
@@ -46,7 +47,7 @@ pub fn admit_delete(room: RoomUid, path: DocumentPath, version: u64) -> Result<O
     Ok(Operation::DeleteVersion(DeleteVersion { room, path, version }))
 }
 
-/// One page of a document's versions, the newest first. A page's token is the last version that was listed.
+/// Returns one page of a document's versions, newest first. The page token is the last version listed.
 pub async fn list(
     shard: &Shard,
     room: RoomUid,
@@ -80,7 +81,7 @@ fn resource(version: &VersionView) -> v1::DocumentVersion {
     }
 }
 
-/// What changed between two versions, or since one.
+/// Returns the differences between two versions, or between a version and the current content.
 pub async fn diff(
     shard: &Arc<Shard>,
     room: RoomUid,
@@ -118,7 +119,7 @@ fn differences(Comparison { texts, patch }: Comparison, revision: u64) -> v1::Di
     v1::DiffDocumentResponse { texts, patch: serde_json::Value::from(patch).to_string(), revision }
 }
 
-/// A version as a request names it; 0 for none.
+/// Converts a request's version number, in which 0 means no version.
 pub fn optional(version: u64) -> Option<Revision> {
     (version != 0).then_some(Revision(version))
 }
@@ -142,14 +143,14 @@ impl Whole {
         read::document_versions(&self.tables(), self.group, self.room, self.document).map_err(broken)
     }
 
-    /// Bytes of what the document held at a version, or holds now.
+    /// Returns the document's size at `version`, or its current size for `None`.
     pub fn bytes_at(&self, version: Option<Revision>) -> Result<u64, Fault> {
         let Some(version) = version else { return Ok(self.header()?.bytes()) };
         let found = self.versions()?.into_iter().find(|found| found.version == version);
         Ok(found.ok_or_else(|| refused(Refusal::VersionNotFound))?.bytes)
     }
 
-    /// What the document held at a version that there is, or holds now.
+    /// Returns the document's content at an existing version, or its current content for `None`.
     pub fn content_at(&self, version: Option<Revision>) -> Result<DocumentContent, Fault> {
         match version {
             Some(version) => {
@@ -162,8 +163,8 @@ impl Whole {
         }
     }
 
-    /// What the document held at a revision: the base and the updates up to there. None once the base has later ones, and
-    /// while this replica has not come so far.
+    /// Returns the document's base and updates as of `revision`. Returns `None` if the base already includes later
+    /// updates, or if this replica has not reached that revision.
     pub fn content_as_of(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;

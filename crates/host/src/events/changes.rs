@@ -1,10 +1,10 @@
-//! Tells followers what entries changed.
+//! Publishes the changes of applied entries to subscribers.
 //!
-//! This runs on the thread that applies, so it encodes only what somebody listens to, once for all of its channels, and
-//! wakes each listener once however many changes there are.
+//! This runs on the apply thread, so it encodes only changes that have listeners, once for all channels, and wakes each
+//! listener once per batch of changes.
 //!
-//! Cost of a change: two look-ups when nobody listens in its room; else one encoding, one copy of its payload, and one
-//! pointer for each channel.
+//! Cost per change: two lookups if the room has no listeners; otherwise one encoding, one copy of the payload, and one
+//! pointer per channel.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use conclave_types::{DocumentPath, ParticipantName, Revision, RoomUid, Timestamp
 use crate::events::hub::{About, Audience, Channel, Hub, Published};
 use crate::events::update::Update;
 
-/// What is to be published in each channel that is heard; none for one that is not.
+/// Events to publish, by channel; `None` for a channel without listeners.
 type Grouped = HashMap<(RoomUid, Channel), Option<Vec<Arc<Published>>>>;
 
-/// Publishes changes; those of one room are in order of revision.
+/// Publishes changes. Each room's changes must be in revision order.
 pub fn publish(hub: &Hub, changes: Vec<Change>) {
     if changes.is_empty() || hub.is_silent() {
         return;
@@ -35,7 +35,7 @@ pub fn publish(hub: &Hub, changes: Vec<Change>) {
             let group = grouped.entry(key).or_insert_with(|| hub.is_heard(key.0, key.1).then(Vec::new));
             group.is_some().then_some(key)
         });
-        // What has no channel of its own is in the room's only.
+        // A change without a dedicated channel is published only once, in the room's channel.
         if heard[0] == heard[1] {
             heard[1] = None;
         }
@@ -68,7 +68,7 @@ fn own_channel(kind: &ChangeKind) -> Channel {
     }
 }
 
-/// One event, or one for each part of a large update.
+/// Returns the event for a change, or one event per part of a large update.
 fn published(change: &Change) -> impl Iterator<Item = Arc<Published>> {
     let about = about(&change.kind);
     encoded(change).into_iter().map(move |event| {
@@ -83,7 +83,7 @@ fn published(change: &Change) -> impl Iterator<Item = Arc<Published>> {
     })
 }
 
-/// Whom it concerns.
+/// Returns the subject of a change, by which listeners filter events.
 pub fn about(kind: &ChangeKind) -> About {
     match kind {
         ChangeKind::DocumentCreated { path, .. }
@@ -95,7 +95,7 @@ pub fn about(kind: &ChangeKind) -> About {
     }
 }
 
-/// The events of a change, as followers get them.
+/// Encodes the events that subscribers receive for a change.
 fn encoded(change: &Change) -> Vec<EncodedEvent> {
     let Change { revision, time, participant, kind, .. } = change;
     match kind {
@@ -122,7 +122,7 @@ fn encoded(change: &Change) -> Vec<EncodedEvent> {
     }
 }
 
-/// The event of a change that has no payload; none for others.
+/// Encodes the event of a change that has no payload. Returns `None` for messages and document updates.
 pub fn small(
     revision: Revision,
     time: Option<Timestamp>,
@@ -178,7 +178,7 @@ pub mod tests {
         assert_eq!(batch.events().expect("events")[0].kind, Some(Kind::QueueChange(told)));
     }
 
-    /// What apply tells of an update of a document.
+    /// Builds the effect that apply emits for a document update.
     pub fn document_updated(room: RoomUid, document: u32, time: Timestamp, bytes: usize) -> Effect {
         Effect::Changed(Change {
             room,

@@ -1,13 +1,13 @@
 //! Sends ephemeral messages, which go through the hub and are never stored.
 //!
-//! An ephemeral message costs one encoding and one place in the ring of the room's channel, however many listen, and for
-//! each listener a look at a flag and, if its stream sleeps, a wake. Sketch, for 4,000 messages of 100 bytes a second to
-//! 100 listeners: 400,000 flags (some ns each), at most as many wakes, 4,000 encodings of two copies; the copy of 100
-//! bytes into each listener's frame happens in the listener's own task. No lock is held while a listener works, and a
-//! listener that does not read costs its place in the list.
+//! A message costs one encoding and one slot in the channel's ring buffer, regardless of the number of listeners. Each
+//! listener adds one flag check and, if its stream is idle, one wake-up. For example, 4,000 messages of 100 bytes per
+//! second to 100 listeners cost 400,000 flag checks (a few ns each), at most as many wake-ups, and 4,000 encodings of
+//! two copies each. Each listener's own task copies the 100 bytes into its frame. No lock is held while a listener
+//! works, and a listener that does not read costs only its list entry.
 //!
-//! What is named reaches only those who were attached when it was sent; what is stored nowhere needs no order but each
-//! sender's, which the session keeps.
+//! An addressed message reaches only participants that were attached when it was sent. Messages are ordered only per
+//! sender, by the sender's session.
 
 use std::sync::Arc;
 
@@ -23,8 +23,7 @@ use crate::faults::Fault;
 use crate::scope;
 use crate::shard::leadership::Leading;
 
-/// Hands a message to those who listen now: to the participants that it names, or to all. The sending session is not
-/// told.
+/// Sends a message to the current listeners: the participants that it names, or all. The sending session is excluded.
 pub fn send(
     leading: &Leading,
     claims: &Claims,
@@ -54,7 +53,7 @@ pub fn send(
     Ok(v1::SendEphemeralResponse { receiver_count: receivers as u32, lane: lane.into(), missing })
 }
 
-/// Who may see a message to these names, the names that somebody is attached under, and the others.
+/// Resolves recipient names. Returns the audience, the names that are attached, and the names that are not.
 fn audience(
     leading: &Leading,
     room: RoomUid,

@@ -1,15 +1,15 @@
-//! Feeds: what happens in a room, brought to one who follows it.
+//! Feeds, each of which delivers a room's events to one subscriber.
 //!
-//! A feed joins its channel of the hub, then reads from storage what lies behind its cursor, says `Live`, and goes on
-//! with the channel. One that falls behind the channel's ring reads from storage again from where it was. So a follower
-//! that is slow, or does not read at all, holds up nobody: nothing is kept for it but a position.
+//! A feed joins its hub channel, reads the events after its cursor from storage, sends `Live`, and then continues from
+//! the channel. If it falls behind the channel's ring buffer, it resumes from storage. A slow subscriber therefore
+//! blocks no other: only its position is kept.
 //!
-//! A feed is pulled, one element at a time, by whoever has room for one; it never waits. Work of a pull is bounded: at
-//! most 64 KiB of events (or one larger event) and a few reads for each. Where waiting is needed, as for a large
-//! document, a task of the shard does it and wakes the puller.
+//! The stream pulls one element at a time when it has capacity, and a pull never waits. A pull returns at most 64 KiB
+//! of events (or one larger event) and needs a few reads per event. Slow work, such as reading a large document, runs
+//! in a shard task that wakes the stream.
 //!
-//! Budget of a delivered event: encoded once for all followers; for each of them a pointer in a batch, and one copy of
-//! its bytes into the frame that is written. Catching up costs one read and one encoding of each event.
+//! Cost of a delivered event: one encoding for all subscribers, plus one pointer and one copy into the outgoing frame
+//! per subscriber. Catching up costs one read and one encoding per event.
 //!
 //! ```text
 //! CatchingUp -- storage has no more --> Live -- the ring has moved past --> CatchingUp (no second `Live`)
@@ -42,10 +42,10 @@ pub use place::FeedPlace;
 pub use room::Topics;
 pub use turns::Turns;
 
-/// What a feed brings.
+/// The kind of events that a feed delivers.
 #[derive(Debug, Clone)]
 pub enum Subject {
-    /// Empty topics: all that the claims allow.
+    /// Events of the whole room. An empty `topics` selects all topics that the claims allow.
     Room {
         topics: Vec<v1::Topic>,
     },
@@ -54,7 +54,7 @@ pub enum Subject {
     Participants,
     Document {
         path: DocumentPath,
-        /// What the follower has of it; counts when it names no revision.
+        /// The subscriber's state vector; used only if the subscriber gives no revision.
         vector: Clocks,
         create: bool,
     },
@@ -62,9 +62,9 @@ pub enum Subject {
     Deliveries(Consume),
 }
 
-/// A feed that was opened.
+/// An open feed of events for one subscriber.
 pub struct Feed {
-    /// `Live` was sent.
+    /// True once the `Live` marker was sent.
     live: bool,
     kind: Kind,
 }
@@ -78,12 +78,13 @@ enum Kind {
     Deliveries(Deliveries),
 }
 
-/// Opens a feed for all after a revision. `wake` is notified whenever [`Feed::next`] may have something again.
+/// Opens a feed of the events after revision `after`. `wake` is notified whenever [`Feed::next`] may have a new
+/// element.
 pub async fn open(at: FeedPlace, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
     open_in_turn(at, subject, after, wake, Turns::default()).await
 }
 
-/// As [`open`], for one of many feeds of a stream, which take turns at what needs memory.
+/// Opens a feed like [`open`], sharing `turns` with the stream's other feeds to limit their memory use.
 pub async fn open_in_turn(
     at: FeedPlace,
     subject: Subject,
@@ -130,7 +131,7 @@ pub async fn open_in_turn(
 }
 
 impl Feed {
-    /// The next element, if there is one now. An error ends the feed.
+    /// Returns the next element if one is ready. An error ends the feed.
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         let next = match &mut self.kind {
             Kind::Room(feed) => feed.next(),
@@ -138,20 +139,21 @@ impl Feed {
             Kind::Ephemeral(feed) => feed.next(),
             Kind::Participants(feed) => feed.next(),
             Kind::Document(feed) => feed.next(),
-            // No history of the room: nothing waits for it.
+            // Deliveries are not part of the room's history, so this feed never counts as live and replies do not wait
+            // for it.
             Kind::Deliveries(feed) => return feed.next(),
         }?;
         self.live |= matches!(&next, Some(Element { body: ElementBody::Live(_), .. }));
         Ok(next)
     }
 
-    /// Whether the follower was told that it has all: from then on it is told of a change before it is told that the
-    /// change happened.
+    /// True once the subscriber was sent `Live`. From then on it receives a change's event before the reply to that
+    /// change.
     pub fn is_live(&self) -> bool {
         self.live
     }
 
-    /// Whether [`Feed::next`] may have something. Cheap.
+    /// True if [`Feed::next`] may have an element. Cheap to call.
     pub fn is_pending(&self) -> bool {
         match &self.kind {
             Kind::Room(feed) => feed.is_pending(),
@@ -163,8 +165,8 @@ impl Feed {
         }
     }
 
-    /// Whether what was already told to others may still be missing here although [`Feed::next`] has nothing: a document
-    /// is read by a task, or waits for its turn.
+    /// True if published events may still be undelivered although [`Feed::next`] returns nothing, because a document is
+    /// being read or is waiting to be read.
     pub fn is_behind(&self) -> bool {
         match &self.kind {
             Kind::Document(feed) => feed.is_behind(),
@@ -178,7 +180,7 @@ impl Feed {
         if let Kind::Deliveries(feed) = self.kind { Some(feed) } else { None }
     }
 
-    /// Widens the window of a consumer; means nothing to other feeds, whose pace is the stream's.
+    /// Adds credit to a queue consumer's window. Other feeds ignore it, because the stream paces them.
     pub fn credit(&self, events: u32) {
         if let Kind::Deliveries(feed) = &self.kind {
             feed.widen(events);

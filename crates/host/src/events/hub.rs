@@ -1,18 +1,16 @@
-//! The hub of a leadership: hands what happens in a room to those who listen there.
+//! The leader's publish-subscribe hub, which passes a room's events to its listeners.
 //!
-//! A channel exists while somebody listens to it and holds the newest events in a ring, each encoded once. Listeners
-//! hold a position in the ring and take from it when their stream has room, so a slow one costs nobody anything and
-//! nothing is queued for it: when the ring has moved past its position it is told that it is behind, and what it missed
-//! is read from storage, or, where nothing is stored, counted as dropped: for each listener exactly what it should have
-//! had, when an event leaves the ring.
+//! A channel exists while it has listeners and keeps the newest events in a ring buffer, each encoded once. A listener
+//! holds only a position in the ring and reads when its stream has capacity, so a slow listener affects no other. If
+//! the ring overwrites its position, it is notified that it fell behind. It then reads the missed events from storage;
+//! events that are not stored are counted as dropped, exactly per listener, as they leave the ring.
 //!
-//! An event is published after the batch that holds it is readable. Who joins and then reads storage therefore misses
-//! nothing: what was published before is in storage, what comes later is in the ring. An event may be in both; its
-//! revision tells.
+//! An event is published after its write batch is readable. A listener that joins and then reads storage therefore
+//! misses nothing: earlier events are in storage, later ones in the ring. An event may be in both; its revision
+//! identifies the duplicate.
 //!
-//! Bounds: events and bytes of a ring. Budget: one publishing per channel, whatever the number of listeners, a wake for
-//! each listener that is not awake already, and, for an event without a revision that leaves a full ring, a comparison for
-//! each listener.
+//! A ring is limited in events and bytes. Cost: one publish per channel regardless of the number of listeners, one
+//! wake-up per idle listener, and one comparison per listener when an event without a revision leaves a full ring.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -23,11 +21,11 @@ use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, SessionId}
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-/// Most events, and most bytes of them, that a channel keeps for listeners who are not quick enough.
+/// Maximum number and bytes of events that a channel buffers for slow listeners.
 pub const RING_EVENTS: usize = 8_192;
 pub const RING_BYTES: usize = 4 << 20;
 
-/// What one listens to inside a room.
+/// A category of a room's events that a listener can join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Channel {
     /// All topics of the room.
@@ -38,11 +36,11 @@ pub enum Channel {
     Document(DocumentNumber),
 }
 
-/// What an event is about, for those who watch only some of a room.
+/// Subject of an event, used to filter for listeners that watch only part of a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum About {
     Document(DocumentPath),
-    /// A document that has another path now: told to who may see either.
+    /// A renamed document. The event is sent to listeners that may see either path.
     Renamed {
         from: DocumentPath,
         to: DocumentPath,
@@ -53,21 +51,21 @@ pub enum About {
     Ephemeral,
 }
 
-/// An event on its way.
+/// An encoded event with its routing metadata.
 #[derive(Debug)]
 pub struct Published {
-    /// Zero for what has no place in the room's history.
+    /// The event's revision; zero if it is not part of the room's history.
     pub revision: Revision,
-    /// The session that did it; it is not told.
+    /// The session that caused the event; that session does not receive it.
     pub origin: Option<SessionId>,
     pub audience: Audience,
     pub about: About,
-    /// The document it was about is gone: its channel ends behind this event, also for the session that did it.
+    /// True if the event deletes its document. The document's channel then ends, also for the originating session.
     pub ends_channel: bool,
     pub event: EncodedEvent,
 }
 
-/// Who may see an event.
+/// The listeners that may see an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Audience {
     All,
@@ -86,18 +84,18 @@ pub struct Holder {
     pub session: Option<SessionId>,
 }
 
-/// Who listens.
+/// Identity of a listener, used to filter events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listener {
     Session(SessionId),
-    /// A plain stream, for a participant that was attached without a session.
+    /// A server stream for a participant that was attached without a session.
     Participant(ParticipantUid),
-    /// A plain stream for nobody in particular.
+    /// A server stream that is not tied to any participant.
     Anybody,
 }
 
 impl Published {
-    /// Nothing is stored of it: whoever misses it has lost it.
+    /// True if the event is not stored, so a listener that misses it cannot recover it.
     fn is_passing(&self) -> bool {
         self.revision == Revision(0)
     }
@@ -125,7 +123,7 @@ impl Listener {
 struct Ring {
     events: VecDeque<Arc<Published>>,
     bytes: usize,
-    /// Position of the first event that is kept; positions only grow.
+    /// Position of the oldest buffered event. Positions only increase.
     first: u64,
 }
 
@@ -134,7 +132,7 @@ impl Ring {
         self.first + self.events.len() as u64
     }
 
-    /// `left`: called with each event that has to leave, and its position.
+    /// Appends an event. Calls `left` with the position and value of each evicted event.
     fn push(&mut self, event: Arc<Published>, left: impl Fn(u64, &Published)) {
         self.bytes += event.event.len();
         self.events.push_back(event);
@@ -152,11 +150,11 @@ impl Ring {
 struct Member {
     listener: Listener,
     wake: Arc<Notify>,
-    /// Something was published since the listener last looked.
+    /// True if an event was published since the listener last read the ring.
     pending: AtomicBool,
-    /// Of the next event that it has not taken. Changed under the lock of the ring, as is `dropped`.
+    /// Ring position of the listener's next event. Changed under the ring's lock, as is `dropped`.
     position: AtomicU64,
-    /// Passing events that it should have had and that left the ring untaken.
+    /// Number of unstored events for this listener that were evicted before it read them.
     dropped: AtomicU64,
 }
 
@@ -170,7 +168,7 @@ impl Member {
 
 #[derive(Debug, Default)]
 struct ChannelState {
-    /// The room is gone.
+    /// True once the room is deleted.
     ended: AtomicBool,
     /// Locked before `ring`.
     members: RwLock<Vec<Arc<Member>>>,
@@ -179,15 +177,15 @@ struct ChannelState {
 
 type Channels = RwLock<HashMap<(RoomUid, Channel), Arc<ChannelState>>>;
 
-/// The channels of one leadership.
+/// The event channels of a shard, held by its leader.
 #[derive(Debug, Default)]
 pub struct Hub {
     channels: Arc<Channels>,
 }
 
 impl Hub {
-    /// Begins to listen: everything published from now on will be there to take. `wake` is notified when there is
-    /// something new; one `Notify` may serve many listeners of one stream.
+    /// Adds a listener, which receives all events published from now on. `wake` is notified of new events; one `Notify`
+    /// may serve all listeners of a stream.
     pub fn join(&self, room: RoomUid, channel: Channel, listener: Listener, wake: Arc<Notify>) -> Listening {
         let mut channels = self.channels.write();
         let state = channels.entry((room, channel)).or_default().clone();
@@ -200,17 +198,17 @@ impl Hub {
         Listening { room, channel, channels: self.channels.clone(), state, member, over: false }
     }
 
-    /// Whether anybody listens; what nobody hears need not be encoded.
+    /// True if the channel has a listener. Events of other channels need not be encoded.
     pub fn is_heard(&self, room: RoomUid, channel: Channel) -> bool {
         self.channels.read().contains_key(&(room, channel))
     }
 
-    /// Whether nobody listens anywhere.
+    /// True if no channel has a listener.
     pub fn is_silent(&self) -> bool {
         self.channels.read().is_empty()
     }
 
-    /// Tells all who listen in a room that it is gone.
+    /// Notifies all listeners of a room that it was deleted.
     pub fn end_room(&self, room: RoomUid) {
         let channels = self.channels.read();
         for (_, state) in channels.iter().filter(|((of, _), _)| *of == room) {
@@ -250,21 +248,21 @@ fn wake(members: &[Arc<Member>]) {
     }
 }
 
-/// What a listener finds.
+/// Result of [`Listening::take`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// Events were taken, or passed over because they are not for this listener; there may be more.
+    /// Events were returned, or skipped because they are not for this listener. More may be available.
     Some,
-    /// Nothing new.
+    /// No new events.
     Nothing,
-    /// Events have left the ring unseen. The position is at the ring's end now; with what was passed over this many events
-    /// without a revision are lost that this listener should have had.
+    /// Unread events were evicted, and the listener was moved to the end of the ring. `dropped` counts the events
+    /// without a revision that it lost, whether evicted or skipped.
     Behind { dropped: u64 },
-    /// The room is gone, or the document was deleted and all before that was taken.
+    /// The room was deleted, or the document was deleted and all earlier events were read.
     Ended,
 }
 
-/// A place in a channel. Dropping it leaves the channel.
+/// A listener's handle to a channel. Dropping it leaves the channel.
 #[derive(Debug)]
 pub struct Listening {
     room: RoomUid,
@@ -272,25 +270,25 @@ pub struct Listening {
     channels: Arc<Channels>,
     state: Arc<ChannelState>,
     member: Arc<Member>,
-    /// The event that ends the channel was passed.
+    /// True once the listener has read the event that ends the channel.
     over: bool,
 }
 
 impl Listening {
-    /// Whether something may be there to take. Cheap: no lock.
+    /// True if new events may be available. Takes no lock.
     pub fn is_pending(&self) -> bool {
         self.member.pending.load(Ordering::Acquire)
     }
 
-    /// Takes events that this listener may see and that `wanted` holds, until `max_bytes` are reached (at least one) or
-    /// no more are there. A revision is taken as a whole.
+    /// Appends to `taken` the events that this listener may see and that `wanted` accepts, up to `max_bytes` but at
+    /// least one. The events of one revision are never split.
     pub fn take(
         &mut self,
         max_bytes: usize,
         mut wanted: impl FnMut(&Published) -> bool,
         taken: &mut Vec<Arc<Published>>,
     ) -> Taken {
-        // Before the ring is looked at: what is published meanwhile sets it again.
+        // Clear the flag before reading the ring, so that a concurrent publish sets it again.
         self.member.pending.store(false, Ordering::SeqCst);
         if self.over || self.state.ended.load(Ordering::Acquire) {
             self.member.pending.store(true, Ordering::Release);

@@ -1,13 +1,13 @@
-//! A document's update as events: one, or several parts if it is large.
+//! Encodes a document update as one event, or as several parts if it is large.
 
 use conclave_proto::events::EncodedEvent;
 use conclave_proto::v1::event::Kind;
 use conclave_proto::{time, v1};
 use conclave_types::{DocumentPath, ParticipantName, Revision, Timestamp};
 
-/// An update of more bytes is sent in parts of so many.
+/// Maximum update bytes per event; a larger update is split into parts of this size.
 pub const PART_BYTES: usize = 256 << 10;
-/// What an event has around an update and its path, at most.
+/// Upper bound on an event's size excluding the update and its path.
 const AROUND_UPDATE_BYTES: usize = 256;
 
 /// An update of a document.
@@ -18,7 +18,7 @@ pub struct Update {
     pub participant: Option<ParticipantName>,
     pub path: DocumentPath,
     pub bytes: bytes::Bytes,
-    /// It brings the document up to its revision rather than being one push.
+    /// True if this is the document's compacted state up to `revision`, rather than one pushed update.
     pub state: bool,
 }
 
@@ -55,7 +55,7 @@ impl Update {
         })
     }
 
-    /// Close to what its event adds to a batch.
+    /// Returns the approximate size of this update's event in a batch.
     pub fn event_bytes(&self) -> usize {
         self.bytes.len() + self.path.as_str().len() + AROUND_UPDATE_BYTES
     }

@@ -1,8 +1,8 @@
-//! Makes the members of every shard that this host leads what the table lists.
+//! Reconciles the Raft membership of each shard that this host leads with the cluster's table.
 //!
-//! How one group gets there is `conclave-cluster`'s affair; here is decided which groups are worked on. Few at once, since
-//! each that is rebuilt reads a whole replica; and none holds its place for long, so a new member that does not answer
-//! keeps nobody else waiting.
+//! `conclave-cluster` changes one group; this module chooses which groups to work on. Only a few run at once, because
+//! each rebuild reads a whole replica. Each attempt has a time limit, so an unresponsive new member does not block
+//! other groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use tracing::{debug, info};
 use crate::serving::Serving;
 use crate::shard::Shard;
 
-/// Groups that are changed at once.
+/// Maximum number of groups whose membership is changed concurrently.
 const AT_ONCE: usize = 2;
-/// How long a group is worked on before others have their turn; its new member goes on catching up meanwhile.
+/// Time limit of one attempt on a group, after which other groups go first. The new member keeps catching up.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Before a group is tried again, and how often what nobody is told of is looked at.
+/// Delay before a group is retried, and the polling interval for changes that send no notification.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// Runs until the host stops.
@@ -58,7 +58,7 @@ pub async fn keep_members(serving: Arc<Serving>, keep: CancellationToken) {
     }
 }
 
-/// The shards led here whose members are not those of the table.
+/// Returns the shards that this host leads and whose members differ from the table.
 fn differing(serving: &Serving, table: &ClusterTable) -> BTreeMap<ShardId, Arc<Shard>> {
     let shards = serving.shards.read();
     let differs = |shard: &Shard| {
@@ -75,12 +75,12 @@ async fn attempt(serving: &Serving, shard: &Shard) {
             serving.rebuilds.fetch_add(changes, Ordering::Relaxed);
         }
         Reconciled::NotLeading => {}
-        Reconciled::NotYet => info!(shard = shard_id, "a new member does not have the log yet"),
+        Reconciled::NotYet => info!(shard = shard_id, "a new member has not caught up with the log yet"),
         Reconciled::Refused(reason) => debug!(shard = shard_id, %reason, "the members could not be changed yet"),
     }
 }
 
-/// Who is worked on, and who was last: those who waited longest come first.
+/// Schedules membership changes fairly: the group that has waited longest goes first.
 #[derive(Default)]
 struct Turns {
     working: BTreeSet<ShardId>,
@@ -88,7 +88,7 @@ struct Turns {
 }
 
 impl Turns {
-    /// Those whose turn it is now; they count as worked on until they are said to have ended.
+    /// Returns the groups to work on now. They count as in progress until `ended` is called.
     fn next(&mut self, due: impl Iterator<Item = ShardId>, now: Instant) -> Vec<ShardId> {
         let due: BTreeSet<ShardId> = due.collect();
         self.ended.retain(|id, _| due.contains(id));

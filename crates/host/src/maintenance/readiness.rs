@@ -15,18 +15,18 @@ use conclave_types::{GroupId, ReplicaId};
 
 pub use observer::{Observer, add_page};
 
-/// How long a requirement counts as met after it was last met.
+/// Grace period for which a requirement still counts as met after it last held.
 const LATELY: Duration = Duration::from_secs(30);
 /// Most committed entries that a replica may lack and still count as caught up. Under load every follower lacks some.
 const CAUGHT_UP_WITHIN: u64 = 1_000;
-/// Most replicas that a reason names; the others are counted.
+/// Maximum number of replicas listed by name in a not-ready message; the others are only counted.
 const NAMED_REPLICAS: usize = 5;
 
 /// State of this host at one moment.
 #[derive(Debug, Clone)]
 pub struct HostView {
-    /// The replicas that the cluster's table lists for this host. None until the table lists the host with its present
-    /// store. A replica that is not open here has no view.
+    /// The replicas that the cluster's table lists for this host; `None` until the table lists the host with its
+    /// current store. A replica that is not open here maps to `None`.
     pub replicas: Option<BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>>>,
     pub takes_writes: bool,
 }
@@ -37,10 +37,10 @@ pub struct ReplicaView {
     pub has_stopped: bool,
     /// True for a voter of a group whose members are not being changed.
     pub has_vote: bool,
-    /// True when the leader was heard. Without a known leader: when the hosts of more than half of the voters were heard, this
-    /// one among them.
+    /// True if this host recently received a message from the leader or, with no known leader, from a majority of the
+    /// voters' hosts, counting itself.
     pub hears_majority: bool,
-    /// Committed entries that the replica has not applied. None until it knows what is committed.
+    /// Number of committed entries that the replica has not applied. `None` until it knows the commit index.
     pub entries_behind: Option<u64>,
 }
 
@@ -52,7 +52,7 @@ pub enum Requirement {
     Replica(GroupId, ReplicaId),
 }
 
-/// When each requirement was last met, by the host's monotonic clock.
+/// The time at which each requirement was last met, on the host's monotonic clock.
 pub type MetAt = BTreeMap<Requirement, Duration>;
 
 /// Reason why a requirement is not met.
@@ -67,9 +67,9 @@ enum Lack {
     Entries,
 }
 
-/// Decides whether a host is ready, from its present state and from when each requirement was last met.
+/// Decides whether a host is ready, from its current state and the time at which each requirement was last met.
 ///
-/// Returns the times to pass with the next state, and one line that says what is missing; none if the host is ready.
+/// Returns the updated times for the next call, and a one-line reason if the host is not ready.
 pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<String>) {
     let mut met_at = MetAt::new();
     let mut missing: BTreeMap<Lack, Vec<GroupId>> = BTreeMap::new();
@@ -157,13 +157,13 @@ mod tests {
         ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(0) };
     const START: Duration = Duration::from_secs(1_000);
 
-    /// A host whose store takes writes, with these replicas from the metadata group on.
+    /// Builds a writable host with these replicas; the first belongs to the metadata group.
     fn host(replicas: &[Option<ReplicaView>]) -> HostView {
         let replicas = (0..).zip(replicas).map(|(group, view)| ((GroupId(group), ReplicaId(7)), view.clone()));
         HostView { replicas: Some(replicas.collect()), takes_writes: true }
     }
 
-    /// Decides for a process that has just started.
+    /// Returns the readiness decision for a process that has just started.
     fn at_start(view: &HostView) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }

@@ -1,7 +1,7 @@
-//! Has the store give back the space of what was deleted, now and then.
+//! Periodically asks the store to reclaim the disk space of deleted data.
 //!
-//! A store that is written to does so by itself; this is for the time after, when a long queue was emptied and little
-//! else happens.
+//! A store that receives writes does this by itself. This task covers idle periods, for example after a long queue was
+//! emptied.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use tracing::warn;
 
 use crate::workers::Blocking;
 
-/// The shortest time between two calls.
+/// Minimum time between two reclaim calls.
 const PAUSE: Duration = Duration::from_secs(60);
-/// One call may have all the state written anew, so a large store is asked less often: this bounds what it costs.
+/// Limit on the average rewrite rate. One call may rewrite all state, so a large store is reclaimed less often.
 const REWRITTEN_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Runs until the host stops.
@@ -31,7 +31,7 @@ pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: Cancellation
             });
             let Ok((reclaimed, state_bytes)) = reclaimed.await else { return };
             if let Err(reason) = reclaimed {
-                warn!(%reason, "the store cannot give back the space of what was deleted");
+                warn!(%reason, "cannot reclaim the disk space of deleted data");
             }
             pause = pause_after(state_bytes);
         }

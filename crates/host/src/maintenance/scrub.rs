@@ -1,7 +1,7 @@
-//! Reads this host's store through, slowly and again and again, so that damage to what nobody asks for is found while the
-//! peers are still well.
+//! Scrubs this host's store: reads all of it slowly and repeatedly, so that corruption of rarely read data is found
+//! while the peers are still healthy.
 //!
-//! Whoever finds damage reports it to the store, which ends the process; here is nothing to decide.
+//! A read that finds corruption reports it to the store, which ends the process; this module does not handle it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use tracing::{info, warn};
 
 use crate::workers::Blocking;
 
-/// What one step reads, and the shortest pause after it: at most 4 MiB a second.
+/// Bytes read per step, and the minimum pause after a step: at most 4 MiB per second.
 const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
-/// And so many times as long as the step took. A store whose host is busy is read more slowly: at 4 MiB a second it took
-/// 6% of a core.
+/// Minimum pause as a multiple of the step's duration, so that a busy host is scrubbed more slowly. At 4 MiB per second
+/// the scrub used 6% of a core.
 const PAUSES_A_STEP: u32 = 99;
-/// Between two readings of the whole store.
+/// Pause between two full scrubs of the store.
 const REST: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// Runs until the host stops. A step that is under way then ends by itself.
+/// Runs until the host stops. A step in progress at that time runs to completion.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         loop {
@@ -51,14 +51,14 @@ async fn read_through(engine: &Arc<dyn Engine>, blocking: Blocking) {
                 return;
             }
             Err(reason) => {
-                warn!(%reason, "the store cannot be read through");
+                warn!(%reason, "store scrub failed");
                 return;
             }
         }
     }
 }
 
-/// At least [`PAUSE`], and never more than a hundredth of the time is spent on reading.
+/// Returns the pause after a step: at least [`PAUSE`], and long enough that reading takes at most 1% of the time.
 fn pause_after(step: Duration) -> Duration {
     PAUSE.max(step.saturating_mul(PAUSES_A_STEP))
 }

@@ -1,4 +1,4 @@
-//! `AdminService`: what an operator asks this host.
+//! Implements `AdminService`, which reports this host's status to operators.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use crate::queues::counts::QueueFigures;
 use crate::serving::Serving;
 
-/// What a host shows of itself.
+/// The parts of a host from which its status and metrics are read.
 #[derive(Clone)]
 pub struct Admin {
     pub node: NodeUuid,
@@ -54,7 +54,7 @@ impl Admin {
         }
     }
 
-    /// Of the replicas that are open here.
+    /// Returns the queue metrics of the replicas that are open on this host.
     pub fn queue_figures(&self) -> Vec<QueueFigures> {
         self.serving.shards.read().values().map(|shard| shard.queue_figures()).collect()
     }

@@ -1,8 +1,8 @@
-//! What a host counts: as text for Prometheus on its internal listener, and for a collector.
+//! Exports a host's metrics: as Prometheus text on the internal listener, and to a collector.
 //!
-//! Made whenever it is asked for, from the host's status, where nothing is counted twice, and from what the leaders of
-//! shards count of their queues. Of the tables only the one record is read that each led shard has of itself. It shows
-//! numbers only, so it needs no proof of the cluster token.
+//! Values are computed on each request from the host's status and from the shard leaders' queue counters. Only one
+//! stored record is read per shard that this host leads. The endpoint exposes only numbers, so it does not require the
+//! cluster token.
 
 use conclave_proto::internal::v1::{EngineStatus, GetHostStatusResponse, ShardStatus};
 use conclave_storage::Family;
@@ -14,7 +14,7 @@ use tonic::service::Routes;
 use crate::node::admin::Admin;
 use crate::queues::counts::QueueFigures;
 
-/// Adds the page to what a listener serves.
+/// Adds the Prometheus endpoint to `routes`.
 pub fn add_page(mut routes: Routes, admin: Admin) -> Routes {
     let page = axum::routing::get(move || async move { page::response(&Figures::of(&admin)) });
     let router = routes.axum_router_mut();
@@ -67,7 +67,7 @@ fn add_engine(figures: &mut Figures, engine: &EngineStatus) {
     figures.set(&LOG_SYNCS, engine.syncs);
     figures.set(&WAL_WRITTEN, engine.wal_bytes);
     for family in &engine.families {
-        // The engine's own name for it, which lives as long as the program.
+        // Look up the engine's own name of the column family, because a label must be `'static`.
         let Some(known) = Family::ALL.into_iter().find(|known| known.name() == family.name) else { continue };
         let label = LabelValue::Name(known.name());
         figures.set_by(&STORE_OPERATIONS, label, family.operations);

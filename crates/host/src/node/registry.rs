@@ -1,5 +1,5 @@
-//! Which replicas this node hosts, kept in its own store so that they are opened at once after a restart, whether or not
-//! the metadata group is there yet.
+//! Records this node's replicas in its own store, so that a restart can open them without waiting for the metadata
+//! group.
 
 use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};
 use conclave_types::{ReplicaId, ShardId};
@@ -14,7 +14,7 @@ pub fn record(engine: &dyn Engine, shard: ShardId, replica: ReplicaId) -> Result
     engine.sync()
 }
 
-/// Forgets a replica that was replaced by one in another store.
+/// Deletes the record of a replica that was replaced by one in another store.
 pub fn forget(engine: &dyn Engine, shard: ShardId) -> Result<(), EngineError> {
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(shard));

@@ -1,4 +1,4 @@
-//! Keeps the shards of this node in step with the cluster's table.
+//! Opens and stops this node's shard replicas to match the cluster's table.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,15 +24,15 @@ use crate::shard::time::VoterClocks;
 use crate::shard::{Shard, ShardSeed, VoterClocksOf};
 use crate::workers::Workers;
 
-/// How long the preferred leader of a new shard has to give it its members before another replica does.
+/// Time that a new shard's preferred leader gets to initialize the Raft group before another replica does.
 const FOUND_AFTER: Duration = Duration::from_secs(3);
 
-/// Before the metadata group is told again of a new shard that it could not note.
+/// Delay before retrying a failed request to the metadata group to activate a new shard.
 const ACTIVATE_AGAIN: Duration = Duration::from_secs(1);
 
 pub struct ShardKeeper {
     pub node: NodeUuid,
-    /// Number of this host's store; replicas that the table lists for another are not here.
+    /// Number of this host's store. Replicas that the table lists under another store number are not opened.
     pub store: u32,
     pub engine: Arc<dyn Engine>,
     pub workers: Arc<Workers>,
@@ -42,7 +42,7 @@ pub struct ShardKeeper {
     pub identity: Arc<LocalIdentity>,
     pub clock: Arc<dyn Clock>,
     pub serving: Arc<Serving>,
-    /// Shards whose founding this process has begun.
+    /// Shards whose Raft group this process has started to initialize.
     pub founding: Mutex<BTreeSet<ShardId>>,
 }
 
@@ -55,8 +55,8 @@ impl ShardKeeper {
         Ok(())
     }
 
-    /// Follows the table until `keep` is cancelled. A replica that is being opened then is opened to the end: nobody
-    /// would stop one that was left half-way.
+    /// Applies changes of the table until `keep` is cancelled. A replica that is being opened at that time is opened
+    /// completely, because a half-opened replica would never be stopped.
     pub async fn follow(self, mut table: TableWatch, keep: CancellationToken) {
         while !keep.is_cancelled() {
             let present = table.borrow_and_update().clone();
@@ -75,7 +75,7 @@ impl ShardKeeper {
 
     async fn take(&self, table: &ClusterTable, keep: &CancellationToken) -> Result<(), EngineError> {
         if let Err(reason) = self.identity.learn_cluster(table.cluster) {
-            error!(?reason, "the table is another cluster's");
+            error!(?reason, "ignoring a table that belongs to another cluster");
             return Ok(());
         }
         self.transport.set_addresses(table.nodes.values().map(|node| (node.node, node.address.clone())));
@@ -84,9 +84,9 @@ impl ShardKeeper {
                 return Ok(());
             }
             let Some(hosted) = self.host(id, listed).await? else { continue };
-            // Also a replica that an earlier process opened: all may have crashed before the first gave the group its
-            // members. Never once the shard is active: then it has members, and an empty log is only behind theirs. The
-            // row of a shard that is being created never changes, so all who give it members give the same.
+            // Initialize replicas opened by an earlier process too: all hosts may have crashed before any initialized
+            // the group. Never initialize an active shard: it has members, and an empty log only lags behind them. The
+            // table row of a shard being created never changes, so all replicas initialize with the same members.
             if shard.state == ShardState::Creating && self.founding.lock().insert(id) {
                 let members = listed_members(table, id.group());
                 let group = hosted.group().clone();
@@ -96,11 +96,13 @@ impl ShardKeeper {
         Ok(())
     }
 
-    /// The replica that the table lists for this node, opened if it was not; none where it is not in this store.
+    /// Returns the replica that the table lists for this node, opening it if needed. Returns `None` if it is not in
+    /// this store.
     async fn host(&self, id: ShardId, listed: Replica) -> Result<Option<Arc<Shard>>, EngineError> {
         let hosted = self.serving.shards.read().get(&id).cloned();
         match (listed.store.cmp(&self.store), hosted) {
-            // Of a store that this node lost: a new id comes once the table knows of the present one.
+            // The replica was in a store that this node lost. A new replica id is assigned once the table lists the
+            // current store.
             (Ordering::Less, _) => Ok(None),
             (Ordering::Equal, Some(hosted)) if hosted.group().replica() == listed.replica => Ok(Some(hosted)),
             (Ordering::Equal, None) if self.serving.unopened.read().contains_key(&id) => Ok(None),
@@ -155,8 +157,8 @@ impl ShardKeeper {
     }
 }
 
-/// Gives a new group its members: the preferred leader at once, so that leaders are spread from the start, the others
-/// only if it does not come. All give the same set, so it does not matter who is first.
+/// Initializes a new Raft group's membership. The preferred leader does so at once, which spreads leaders from the
+/// start; other replicas do so only after a delay. All use the same members, so the order does not matter.
 async fn found(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferred: bool) {
     if !preferred {
         tokio::time::sleep(FOUND_AFTER).await;
@@ -166,11 +168,11 @@ async fn found(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferre
     }
     match group.initialize(members).await {
         Ok(()) | Err(InitializeError::AlreadyInitialized) => {}
-        Err(reason) => warn!(group = group.id().0, %reason, "a new shard could not be given its members"),
+        Err(reason) => warn!(group = group.id().0, %reason, "cannot initialize the Raft group of a new shard"),
     }
 }
 
-/// The other voters' clocks, carried on by this node's monotonic clock since they were heard.
+/// The other voters' last reported clocks, advanced by this node's monotonic clock.
 struct HeardClocks {
     voters: Vec<NodeUuid>,
     clocks: Arc<PeerClocks>,
@@ -185,7 +187,7 @@ impl VoterClocks for HeardClocks {
     }
 }
 
-/// The clocks of all hosts that talk to this one, carried on in the same way.
+/// The last reported clocks of all connected hosts, advanced by this node's monotonic clock.
 pub struct HeardHosts {
     clocks: Arc<PeerClocks>,
     clock: Arc<dyn Clock>,
@@ -204,12 +206,12 @@ impl VoterClocks for HeardHosts {
     }
 }
 
-/// What a clock shows now that showed this when it was heard.
+/// Estimates a remote clock's current time from its last reading.
 fn carried(reading: ClockReading, now: Duration) -> Timestamp {
     reading.wall.plus_ms(now.saturating_sub(reading.heard).as_millis() as u64)
 }
 
-/// Tells who asks which shards are led here, after each change.
+/// Publishes the list of shards that this host leads, after each leadership change.
 pub async fn publish_leaders(
     serving: Arc<Serving>,
     advertise: String,
@@ -233,7 +235,7 @@ pub async fn publish_leaders(
     }
 }
 
-/// Tells the metadata group of each new shard that this host is the first to lead; only then does the shard serve.
+/// Asks the metadata group to activate each new shard that this host leads. A shard serves only after activation.
 pub async fn activate_shards(serving: Arc<Serving>, cluster: Arc<Cluster>, keep: CancellationToken) {
     let mut leadership = serving.leadership_changed.subscribe();
     let mut table = serving.table.clone();
@@ -262,7 +264,7 @@ pub async fn activate_shards(serving: Arc<Serving>, cluster: Arc<Cluster>, keep:
             () = keep.cancelled() => return,
             changed = leadership.changed() => if changed.is_err() { return },
             changed = table.changed() => if changed.is_err() { return },
-            // Nothing else need ever change: then this is all that brings the shard into service.
+            // Retry on a timer, because there may be no further leadership or table change to trigger a retry.
             () = tokio::time::sleep(ACTIVATE_AGAIN), if failed => {}
         }
     }

@@ -1,14 +1,14 @@
-//! A participant's lease: how long it stays without a sign of life.
+//! A participant's lease: the time for which it stays attached without activity.
 //!
-//! Renewed by every frame of its session, so a renewal takes no lock and is left out when one was a moment ago. A lease
-//! that is over is never renewed: who lists the room may have been told so already.
+//! Every frame of the session renews it, so a renewal takes no lock and is skipped if the last one was very recent. An
+//! expired lease is never renewed, because a listing may already have reported the participant as gone.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// Renewals closer together than this count as one. A lease therefore runs this much longer than was asked for, never
+/// Renewals closer together than this are coalesced. A lease is therefore up to this much longer than requested, never
 /// shorter.
 pub const RENEWAL_GRAIN_MS: u64 = 100;
 
@@ -16,11 +16,11 @@ pub const RENEWAL_GRAIN_MS: u64 = 100;
 pub struct Lease {
     length_ms: AtomicU64,
     renewed: AtomicU64,
-    /// The steady clock at the last renewal, in milliseconds.
+    /// Monotonic clock reading at the last renewal, in milliseconds.
     renewed_steady_ms: AtomicU64,
-    /// Streams that keep the lease from running.
+    /// Number of open streams that keep the lease from expiring.
     holds: AtomicU32,
-    /// Its participant was taken out.
+    /// True once the participant has been removed.
     ended: AtomicBool,
 }
 
@@ -39,7 +39,7 @@ impl Lease {
         self.length_ms.load(Ordering::Relaxed)
     }
 
-    /// When it will be over unless it is renewed.
+    /// Returns the time at which the lease expires unless it is renewed.
     pub fn end(&self, now: Timestamp) -> Timestamp {
         let renewed = match self.holds.load(Ordering::Acquire) {
             0 => Timestamp(self.renewed.load(Ordering::Relaxed)),
@@ -52,7 +52,7 @@ impl Lease {
         self.ended.load(Ordering::Acquire) || self.end(now) <= now
     }
 
-    /// Begins anew with another length.
+    /// Restarts the lease with a new length.
     pub fn set(&self, length_ms: u64, now: Timestamp) {
         self.length_ms.store(length_ms, Ordering::Relaxed);
         self.renewed.fetch_max(now.0, Ordering::Relaxed);
@@ -64,8 +64,8 @@ impl Lease {
         }
     }
 
-    /// As [`Lease::renew`], by a steady clock that is cheaper to read than the time: `now` is asked for only when the
-    /// last renewal is a moment ago.
+    /// Calls [`Lease::renew`] unless the last renewal was very recent. Decides by the monotonic time `steady`, which is
+    /// cheaper to read than `now`.
     pub fn renew_coarsely(&self, steady: Duration, now: impl FnOnce() -> Timestamp) {
         let steady_ms = steady.as_millis() as u64;
         let last = self.renewed_steady_ms.load(Ordering::Relaxed);
@@ -79,12 +79,12 @@ impl Lease {
         self.ended.store(true, Ordering::Release);
     }
 
-    /// Keeps the lease from running until [`Lease::release`].
+    /// Keeps the lease from expiring until [`Lease::release`].
     pub fn hold(&self) {
         self.holds.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The lease runs again from `now`, if nobody else holds it.
+    /// Releases one hold. If no other hold remains, the lease runs from `now`.
     pub fn release(&self, now: Timestamp) {
         self.renew(now);
         self.holds.fetch_sub(1, Ordering::AcqRel);

@@ -1,4 +1,4 @@
-//! Reads requests about participants: every field checked, named in the fault with its rule or limit.
+//! Validates participant requests. Each error names the field and the rule or limit that it violates.
 
 use std::collections::BTreeMap;
 
@@ -45,12 +45,12 @@ pub fn attaching(
     Ok(Attaching { name, identity, attacher, role, attributes: request.attributes, lease_ms, replace: request.replace })
 }
 
-/// The participant that a request in this room is about.
+/// Returns the participant that `path` names, or an error if the path is in another room.
 pub fn named(path: &ParticipantPath, room: &conclave_types::RoomName) -> Result<ParticipantName, Fault> {
     if path.room == *room { Ok(path.participant.clone()) } else { Err(Fault::other_room()) }
 }
 
-/// A token's holder may be in a room more than once, under names that show whose they are.
+/// Validates a participant name. One identity may attach several times, as `identity` or `identity#suffix`.
 fn name(identity: &ParticipantName, asked: &str) -> Result<ParticipantName, Fault> {
     if asked.is_empty() || asked == identity.as_str() {
         return Ok(identity.clone());
@@ -82,7 +82,7 @@ fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<(), Fault> 
     }
 }
 
-/// A uid as clients see it: 32 hexadecimal digits; none when it is empty.
+/// Parses a uid of 32 hexadecimal digits. Returns `None` for an empty string.
 pub fn uid(field: &'static str, text: &str) -> Result<Option<ParticipantUid>, Fault> {
     if text.is_empty() {
         return Ok(None);

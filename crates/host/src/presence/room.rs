@@ -1,4 +1,5 @@
-//! Who is attached to one room, and what its watchers must still be told. Pure: the caller passes the time and new uids.
+//! Tracks one room's participants and the changes not yet published to watchers. Does no I/O: the caller passes the
+//! time and new uids.
 //!
 //! ```text
 //!            attach                    detach, end of the session, another takes the name
@@ -8,13 +9,13 @@
 //!             attach again, renew
 //! ```
 //!
-//! Changes are told in batches, the first at once and then at most one in [`BATCH_INTERVAL_MS`]. A batch says for each
-//! name how what was last told became what is now: changes of one participant in that time become one with the newest
-//! state, and who came and left within it is not told at all. Who begins to watch is shown what was told, not what is:
-//! only from there do the later changes lead to who is here.
+//! Changes are published in batches: the first at once, then at most one per [`BATCH_INTERVAL_MS`]. For each name, a
+//! batch holds the difference between the last published state and the current one. Several changes of a participant
+//! collapse into one, and a participant that joined and left within the interval is omitted. A new watcher gets the
+//! last published state rather than the current one, because later batches are relative to it.
 //!
-//! Invariants: a name has one holder, a session one participant. Nobody is found whose lease is over. Bounds:
-//! [`MAX_PARTICIPANTS`], and as many names again that are left and not yet told.
+//! Invariants: a name has one holder, a session has one participant, and lookups never return an expired participant.
+//! Limits: [`MAX_PARTICIPANTS`], plus as many names whose departure is not yet published.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use conclave_types::{ParticipantName, SessionId, Timestamp};
 use super::lease::Lease;
 use crate::events::hub::{Holder, ParticipantUid};
 
-/// At most ten batches a second to each watcher, however busy the room is.
+/// Minimum interval between batches of changes, so that a watcher gets at most ten per second.
 pub const BATCH_INTERVAL_MS: u64 = 100;
 
 /// A participant.
@@ -40,7 +41,7 @@ pub struct Attached {
     pub role: String,
     pub attributes: BTreeMap<String, String>,
     pub created: Timestamp,
-    /// When role or attributes last changed.
+    /// Time of the last change of role or attributes.
     pub updated: Timestamp,
     pub lease: Arc<Lease>,
 }
@@ -55,11 +56,11 @@ impl Attached {
     }
 }
 
-/// Who asks to be attached.
+/// Origin of an attach request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Attacher {
     Session(SessionId),
-    /// A unary call, with the uid of an earlier answer if it has one.
+    /// A unary call, with the uid from an earlier response if it has one.
     Call(Option<ParticipantUid>),
 }
 
@@ -72,7 +73,7 @@ impl Attacher {
     }
 }
 
-/// A checked request to attach.
+/// A validated attach request.
 #[derive(Debug, Clone)]
 pub struct Attaching {
     pub name: ParticipantName,
@@ -81,7 +82,7 @@ pub struct Attaching {
     pub role: String,
     pub attributes: BTreeMap<String, String>,
     pub lease_ms: u64,
-    /// Take the name over from another attaching of the same identity.
+    /// True to replace a participant of the same identity that holds the name.
     pub replace: bool,
 }
 
@@ -99,13 +100,13 @@ pub enum AttachError {
 #[error("the participant is not attached by this caller")]
 pub struct NotAttached;
 
-/// What watchers are told.
+/// A presence change that is published to watchers.
 #[derive(Debug, Clone)]
 pub struct Change {
     pub kind: ChangeKind,
-    /// After the change; before it for one that left.
+    /// The participant's state after the change, or its last state if it left.
     pub participant: Arc<Attached>,
-    /// The session that did it.
+    /// The session that caused the change.
     pub by: Option<SessionId>,
 }
 
@@ -120,18 +121,18 @@ pub enum ChangeKind {
 #[derive(Debug)]
 struct Entry {
     attached: Arc<Attached>,
-    /// Where it stands in `checks`.
+    /// Time of this participant's entry in `checks`.
     check_at: Timestamp,
 }
 
-/// A name whose present holder watchers do not know yet.
+/// The unpublished change of one participant name.
 #[derive(Debug)]
 struct Untold {
-    /// As it was last told.
+    /// The participant as last published under this name.
     told: Option<Arc<Attached>>,
-    /// How the one that was told left, and by whom.
+    /// The reason why the last published participant left, and the session that caused it.
     left: Option<(ChangeKind, Option<SessionId>)>,
-    /// Who did the newest change.
+    /// The session that made the latest change.
     by: Option<SessionId>,
 }
 
@@ -140,20 +141,20 @@ pub struct RoomPresence {
     by_name: BTreeMap<ParticipantName, Entry>,
     by_uid: HashMap<ParticipantUid, ParticipantName>,
     by_session: HashMap<SessionId, ParticipantName>,
-    /// When each participant's lease is looked at next. A renewal does not move it: the look finds the lease renewed
-    /// and sets the next, so renewals are free and a lease costs one look in its length.
+    /// Time of each lease's next expiry check. A renewal does not change it; the check reschedules itself. Renewals are
+    /// therefore free, and a lease costs one check per lease length.
     checks: BTreeSet<(Timestamp, ParticipantUid)>,
     untold: BTreeMap<ParticipantName, Untold>,
-    /// No batch before.
+    /// Earliest time at which the next batch may be published.
     quiet_until: Timestamp,
-    /// Sessions that lost their participant, and those that got one, since these were last taken.
+    /// Sessions that lost a participant, and sessions that gained one, since the last `take_moved`.
     departed: Vec<SessionId>,
     arrived: Vec<(SessionId, Arc<Lease>)>,
 }
 
 impl RoomPresence {
-    /// Attaches, changes or renews a participant; `fresh` becomes its uid if it is new. One that the caller had under
-    /// another name is detached, and is another participant from then on.
+    /// Attaches, updates or renews a participant. A new participant gets `fresh` as its uid. If the caller was attached
+    /// under another name, that participant is detached and a new one is created.
     pub fn attach(
         &mut self,
         now: Timestamp,
@@ -178,7 +179,7 @@ impl RoomPresence {
         Ok(self.put_in(now, attaching, fresh))
     }
 
-    /// The name under which the caller is attached already.
+    /// Returns the name under which the caller is already attached, if any.
     fn own(&self, attaching: &Attaching) -> Result<Option<ParticipantName>, AttachError> {
         let uid = match attaching.attacher {
             Attacher::Session(session) => return Ok(self.by_session.get(&session).cloned()),
@@ -191,7 +192,7 @@ impl RoomPresence {
         }
     }
 
-    /// Takes a participant out for its session, or for its identity with its uid.
+    /// Removes a participant. The caller must be its session, or present its identity and uid.
     pub fn detach(
         &mut self,
         now: Timestamp,
@@ -213,7 +214,7 @@ impl RoomPresence {
         Ok(())
     }
 
-    /// A session ended properly.
+    /// Removes the participant of a session that ended cleanly.
     pub fn session_left(&mut self, now: Timestamp, session: SessionId) {
         self.expire(now);
         if let Some(name) = self.by_session.get(&session).cloned() {
@@ -221,7 +222,7 @@ impl RoomPresence {
         }
     }
 
-    /// Takes out whose lease is over.
+    /// Removes the participants whose leases have expired.
     pub fn expire(&mut self, now: Timestamp) {
         while let Some(&(at, uid)) = self.checks.first()
             && at <= now
@@ -238,7 +239,7 @@ impl RoomPresence {
         }
     }
 
-    /// What watchers are to be told now; nothing while the last batch is too recent.
+    /// Returns the changes to publish now; none if the last batch is too recent.
     pub fn changes(&mut self, now: Timestamp) -> Vec<Change> {
         if self.untold.is_empty() || now < self.quiet_until {
             return Vec::new();
@@ -261,19 +262,21 @@ impl RoomPresence {
         changes
     }
 
-    /// When [`RoomPresence::expire`] or [`RoomPresence::changes`] have something to do, or the room may be forgotten.
+    /// Returns the next time at which [`RoomPresence::expire`] or [`RoomPresence::changes`] has work, or at which this
+    /// state can be dropped.
     pub fn next(&self) -> Option<Timestamp> {
         let telling = !self.untold.is_empty() || self.by_name.is_empty();
         let check = self.checks.first().map(|(at, _)| *at);
         telling.then_some(self.quiet_until).into_iter().chain(check).min()
     }
 
-    /// Nobody is here, all is told, and a new beginning would not be told too soon.
+    /// True if the room is empty, all changes are published and the batch interval has passed, so this state can be
+    /// dropped.
     pub fn is_forgettable(&self, now: Timestamp) -> bool {
         self.by_name.is_empty() && self.untold.is_empty() && self.quiet_until <= now
     }
 
-    /// Who is here, by name, from behind a name.
+    /// Returns the unexpired participants in name order, starting after `after`.
     pub fn present(&self, now: Timestamp, after: Option<&ParticipantName>) -> impl Iterator<Item = &Arc<Attached>> {
         use std::ops::Bound::{Excluded, Unbounded};
         let from = after.map_or(Unbounded, Excluded);
@@ -281,8 +284,8 @@ impl RoomPresence {
         entries.map(|(_, entry)| &entry.attached).filter(move |attached| !attached.lease.is_over(now))
     }
 
-    /// Who is here as far as a listener knows who has been told everything so far, by name. What is told later goes on
-    /// from here. What the listening session did itself it is never told, so that counts as known to it.
+    /// Returns the participants as last published, in name order; later batches are relative to this state. Unpublished
+    /// changes by the `listener` session are included, because a session never receives its own changes.
     pub fn told(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
         let names: BTreeSet<_> = self.by_name.keys().chain(self.untold.keys()).collect();
         names.into_iter().filter_map(move |name| {
@@ -306,7 +309,7 @@ impl RoomPresence {
         self.by_name(now, self.by_uid.get(&uid)?)
     }
 
-    /// Sessions that lost their participant since the last call, and then those that got one, with its lease.
+    /// Returns the sessions that lost a participant since the last call, and those that gained one, with its lease.
     pub fn take_moved(&mut self) -> (Vec<SessionId>, Vec<(SessionId, Arc<Lease>)>) {
         (std::mem::take(&mut self.departed), std::mem::take(&mut self.arrived))
     }
@@ -381,13 +384,13 @@ impl RoomPresence {
         self.cancel_telling(name);
     }
 
-    /// Before a name's holder changes.
+    /// Records a name's last published state. Call before its holder changes.
     fn begin_telling(&mut self, name: &ParticipantName, by: Option<SessionId>) {
         let told = || self.by_name.get(name).map(|entry| entry.attached.clone());
         self.untold.entry(name.clone()).or_insert_with(|| Untold { told: told(), left: None, by }).by = by;
     }
 
-    /// After a name's holder changed: what is again as it was told needs no telling.
+    /// Drops a name's pending change if its state again equals the published one. Call after its holder changed.
     fn cancel_telling(&mut self, name: &ParticipantName) {
         let Some(untold) = self.untold.get(name) else { return };
         let present = self.by_name.get(name).map(|entry| &entry.attached);

@@ -15,7 +15,7 @@ const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const ADA: SessionId = SessionId([1; 16]);
 const BOB: SessionId = SessionId([2; 16]);
 const LEASE_MS: u64 = 30_000;
-/// Longer than any lease of that length lasts, with what renewals are coarse by.
+/// Time after which the lease has certainly expired: its length plus the renewal granularity.
 const OVER_MS: u64 = LEASE_MS + 100;
 
 fn claims(participant: &str) -> Claims {
@@ -83,7 +83,7 @@ fn frames_of_its_session_keep_a_participant() {
     assert_eq!(names(&presence), ["rooms/lab/participants/ada"]);
     clock.pass(OVER_MS);
     assert!(names(&presence).is_empty());
-    // Too late.
+    // Renewing an expired lease has no effect.
     presence.renew(ADA);
     assert!(names(&presence).is_empty());
 }
@@ -111,7 +111,7 @@ fn a_new_watcher_is_shown_what_was_told_and_what_its_own_session_did() {
     attach(&presence, "ada", Some(ADA));
     let mut other = watch(&hub, Listener::Session(BOB));
     assert_eq!(shown(&presence, Listener::Session(BOB)), ["eve"], "ada is told in the next batch");
-    // Nobody tells ada of herself.
+    // Ada never receives her own attach event, so her snapshot includes it.
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["ada", "eve"]);
     assert_eq!(names(&presence).len(), 2, "a list shows who is there");
     presence.session_left(ADA);

@@ -24,12 +24,12 @@ use crate::fields::{batch_size, milliseconds};
 use crate::queues::consume::{ClientStream, Consume, MAX_WINDOW};
 use crate::queues::receive::Receive;
 
-/// Deliveries that a consumer may hold when it names no window.
+/// Default number of unacknowledged deliveries that a consumer may hold.
 const DEFAULT_WINDOW: u32 = 64;
-/// How deep a body of JSON may be nested: many who read one call themselves for each level.
+/// Maximum nesting depth of a JSON body, because many parsers recurse once per level.
 const MAX_JSON_DEPTH: usize = 128;
 
-/// `now` reads the room's clock.
+/// Validates a send request and builds its operation. `now` reads the room's clock.
 pub fn send_items(
     room: RoomUid,
     queue: QueueName,
@@ -48,8 +48,8 @@ pub fn send_items(
     Ok(Operation::SendItems(SendItems { room, queue, create: request.create.unwrap_or(true), sender, items, options }))
 }
 
-/// A body that says it is JSON is one JSON value, and not nested so deep that reading it is a danger. Nothing of it is
-/// kept.
+/// Checks that a body with a JSON content type is exactly one JSON value within the depth limit. The parsed value is
+/// discarded.
 fn json(item: &v1::NewItem, index: usize) -> Result<(), Fault> {
     let kind = item.content_type.split(';').next().unwrap_or_default().trim();
     if !kind.eq_ignore_ascii_case("application/json") && !kind.to_ascii_lowercase().ends_with("+json") {
@@ -68,7 +68,7 @@ fn json(item: &v1::NewItem, index: usize) -> Result<(), Fault> {
     }
 }
 
-/// How deep a JSON value is nested: 0 for one that holds no others.
+/// Returns the nesting depth of a JSON value; 0 for a scalar.
 fn json_depth(value: &str) -> usize {
     let (mut depth, mut deepest) = (0_usize, 0);
     let mut bytes = value.bytes();
@@ -86,7 +86,7 @@ fn json_depth(value: &str) -> usize {
     deepest
 }
 
-/// Goes behind the end of a string that has begun.
+/// Advances past the closing quote of the current JSON string.
 fn skip_string(bytes: &mut std::str::Bytes<'_>) {
     while let Some(byte) = bytes.next() {
         match byte {
@@ -161,7 +161,7 @@ pub fn purge_items(room: RoomUid, queue: QueueName, request: &v1::PurgeItemsRequ
     }
 }
 
-/// `receiver` names the call, so that the same call sent again gets the same deliveries.
+/// Validates a receive request. `receiver` identifies the call, so that a retry gets the same deliveries.
 pub fn receive_items(
     room: RoomUid,
     queue: QueueName,
@@ -205,7 +205,8 @@ pub fn receive_items(
     })
 }
 
-/// What a stream of deliveries asks for. Without a name it is a consumer of its own, `unnamed`.
+/// Validates a request for a delivery stream. If `name` is empty, `unnamed` supplies a consumer name unique to the
+/// stream.
 pub fn consume(
     queue: QueueName,
     create: bool,
@@ -222,7 +223,7 @@ pub fn consume(
     Ok(Consume { queue, create, consumer: consumer(name, unnamed)?, window, lease_ms: lease(asked_lease)?, stream })
 }
 
-/// The error says which field of the request holds the name, not what kind of name it is.
+/// Converts a name error so that it reports the request's field rather than the kind of name.
 fn name_invalid(field: &'static str, error: NameError) -> Fault {
     Fault::name_invalid(&NameError { field, ..error })
 }
@@ -236,7 +237,7 @@ pub fn consumer(name: &str, unnamed: impl FnOnce() -> String) -> Result<String, 
     Ok(name.as_str().to_owned())
 }
 
-/// 0 for the queue's.
+/// Validates a lease duration and returns it in milliseconds; 0 means the queue's default.
 fn lease(asked: Option<AskedDuration>) -> Result<u64, Fault> {
     asked.map_or(Ok(0), |lease| bounded("lease", lease, LEASE_RANGE_MS, "1 second to 12 hours"))
 }

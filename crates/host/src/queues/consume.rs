@@ -1,16 +1,17 @@
-//! Hands a consumer of a queue its deliveries as they come: streaming instead of asking again and again.
+//! Streams a queue's deliveries to a consumer, so that it does not have to poll.
 //!
-//! The credit is the consumer's window: how many deliveries it may hold at once. The state machine keeps what it holds
-//! and enforces the window, so the credit survives a change of leaders, and each delivery that is settled makes room
-//! for another without a frame of its own. Who comes back under its name first gets what it still holds, with the same
-//! attempts, and ends the stream that it had before. Deliveries of a [crashed client](crate::queues::stream_events) go back to
-//! the queue instead.
+//! Flow control is the consumer's window: the number of deliveries that it may hold at once. The state machine tracks
+//! those deliveries and enforces the window. So the credit survives a leader change, and each settled delivery frees a
+//! slot without an extra frame. A consumer that reconnects under the same name ends its previous stream and first
+//! receives the deliveries that it still holds, with the same attempt numbers. Deliveries of a [crashed
+//! client](crate::queues::stream_events) go back to the queue instead.
 //!
-//! Consumers take turns: each takes its share of what is ready, then stands at the end of the line again. A consumer
-//! that received a suspect (an item that may crash its consumer) receives nothing else until it settles that.
+//! Consumers are served round-robin: each leases its share of the ready items, then moves to the end of the wait list.
+//! A consumer that received a suspect (an item that may crash its consumer) receives nothing else until it settles that
+//! item.
 //!
-//! Bounds: two elements that wait to be sent, each of at most 704 KiB or one item; deliveries in them are leased already
-//! and count in the window.
+//! At most two elements are buffered, each of at most 704 KiB or one item. Their deliveries are already leased and
+//! count toward the window.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -40,23 +41,23 @@ use crate::queues::stream_events;
 use crate::shard::leadership::Leading;
 use crate::shard::{Shard, broken};
 
-/// Most deliveries that a consumer may hold.
+/// Maximum number of deliveries that a consumer may hold.
 pub const MAX_WINDOW: u32 = 1_000;
-/// Elements that wait to be sent.
+/// Maximum number of elements buffered for sending.
 const ELEMENTS: usize = 2;
-/// Most items of one turn.
+/// Maximum number of items that a consumer leases per round.
 const TURN_ITEMS: u32 = 64;
-/// Deliveries, and their bytes, of one element with what a consumer held before.
+/// Maximum deliveries and bytes per element when resending the deliveries that a consumer already holds.
 const HELD_PAGE: (usize, usize) = (128, 512 << 10);
 
-/// What a stream of deliveries asks for.
+/// Parameters of a delivery stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Consume {
     pub queue: QueueName,
     pub create: bool,
     pub consumer: String,
     pub window: u32,
-    /// 0 for the queue's.
+    /// Lease duration; 0 means the queue's default.
     pub lease_ms: u64,
     pub stream: ClientStream,
 }
@@ -66,38 +67,38 @@ pub struct Consume {
 pub struct ClientStream {
     /// Unique name that the gateway or session gave the stream.
     pub name: String,
-    /// Whether the client had this stream before, on another connection.
+    /// True if the client had this stream before, on another connection.
     pub is_resumed: bool,
 }
 
-/// The name of a consumer that was given none: nobody else's, because no client can choose one with a slash. `stream`
-/// tells it apart from the participant's others, and stays the same wherever it goes on.
+/// Returns the default name of an unnamed consumer. It contains a slash, so it cannot collide with a name chosen by a
+/// client. `stream` distinguishes a participant's consumers and stays the same across hosts.
 pub fn own_name(participant: &ParticipantName, stream: &str) -> String {
     format!("{participant}/{stream}")
 }
 
-/// The deliveries of one consumer on one stream. Dropping it ends the consuming; what it holds stays leased.
+/// One consumer's delivery stream. Dropping it stops consuming; deliveries that the consumer holds stay leased.
 pub struct Deliveries {
     elements: mpsc::Receiver<Result<Element, Fault>>,
     window: Arc<Window>,
     task: AbortHandle,
     id: ConsumerId,
     stream: String,
-    /// Cancelled once a newer stream has what this one held.
+    /// Cancelled when a newer stream of the same consumer takes over its deliveries.
     superseded: CancellationToken,
     shard: Arc<Shard>,
-    /// Counts it among its streams.
+    /// Leader state, whose `delivery_streams` counts this stream.
     leading: Arc<Leading>,
 }
 
-/// How many deliveries the consumer may hold; may grow.
+/// Number of deliveries that the consumer may hold; credit can raise it.
 struct Window {
     size: AtomicU32,
     grown: Notify,
 }
 
 impl Deliveries {
-    /// Begins to consume. `wake` is notified whenever there may be an element.
+    /// Starts consuming. `wake` is notified whenever an element may be ready.
     pub fn begin(at: FeedPlace, asked: Consume, wake: Arc<Notify>) -> Self {
         let (sender, elements) = mpsc::channel(ELEMENTS);
         let window = Arc::new(Window { size: AtomicU32::new(asked.window), grown: Notify::new() });
@@ -131,14 +132,14 @@ impl Deliveries {
     }
 
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
-        // What still waits to be sent is the newer stream's.
+        // Buffered elements are discarded: their deliveries now belong to the newer stream.
         if self.superseded.is_cancelled() {
             return Err(superseded(&self.id.name));
         }
         self.elements.try_recv().ok().transpose()
     }
 
-    /// Lets the consumer hold more.
+    /// Increases the consumer's window by `by` deliveries.
     pub fn widen(&self, by: u32) {
         let grown = |size: u32| Some(size.saturating_add(by).min(MAX_WINDOW));
         let _ = self.window.size.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown);
@@ -153,7 +154,7 @@ impl Drop for Deliveries {
     }
 }
 
-/// How many of the ready items one takes of all who wait, itself among them: a burst is everybody's.
+/// Returns one consumer's fair share of `ready` items among `waiting` consumers, including itself.
 fn share(ready: u64, waiting: usize) -> u32 {
     let share = ready.div_ceil((waiting as u64).max(1));
     u32::try_from(share).unwrap_or(TURN_ITEMS).clamp(1, TURN_ITEMS)
@@ -179,7 +180,7 @@ struct Out {
 }
 
 impl Out {
-    /// Returns whether anybody still wants it.
+    /// Sends an element to the stream. Returns false if the stream was dropped.
     async fn send(&self, element: Result<Element, Fault>) -> bool {
         let sent = self.sender.send(element).await.is_ok();
         self.wake.notify_one();
@@ -191,7 +192,7 @@ impl Consumer {
     async fn run(self) {
         tokio::select! {
             biased;
-            // The stream says so itself once it looks.
+            // Only wake the stream: `Deliveries::next` reports the error itself.
             () = self.standing.superseded.cancelled() => self.out.wake.notify_one(),
             ended = self.consume() => if let Err(fault) = ended {
                 self.out.send(Err(fault)).await;
@@ -201,15 +202,15 @@ impl Consumer {
 
     async fn consume(&self) -> Result<(), Fault> {
         let _alone = self.standing.alone().await;
-        // Makes the queue if it is missing; one that is missing later was deleted. Takes nothing, and stands behind all that
-        // an earlier stream of this consumer was about to take when it was left: that is held as well.
+        // An empty lease creates the queue if needed, so a queue that is missing later was deleted. It is also ordered
+        // after any lease that this consumer's previous stream had in flight, so `send_held` sees those deliveries too.
         self.lease(0, self.taker().window, self.asked.create).await?;
         stream_events::record_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed).await?;
         if !self.send_held().await? || !self.out.send(Ok(Element::live(Revision(0), bytes::Bytes::new()))).await {
             return Ok(());
         }
         let (shard, leading) = (&self.at.shard, &self.at.leading);
-        // Join before looking: a send in between wakes this consumer.
+        // Join the wait list before checking the queue, so that a concurrent send wakes this consumer.
         let join = || leading.waiters.join(self.at.room, &self.asked.queue);
         let mut place = join();
         loop {
@@ -233,7 +234,7 @@ impl Consumer {
                         continue;
                     }
                     place = join();
-                    // Where there is plenty, nobody has to wait for a turn.
+                    // If plenty of items are ready, consumers need not wait for their turn.
                     if share < TURN_ITEMS && !place.is_alone {
                         tokio::select! {
                             biased;
@@ -265,7 +266,7 @@ impl Consumer {
                     }
                 }
                 Outlook::ConsumerIsFull => {
-                    // Not in the line: it would only pass on what others can use.
+                    // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
                     drop(place);
                     tokio::select! {
                         biased;
@@ -322,7 +323,8 @@ impl Consumer {
         propose_lease(&self.at.leading, participant, operation).await
     }
 
-    /// What the consumer took on an earlier stream and still holds. Returns whether anybody still wants it.
+    /// Resends the deliveries that the consumer still holds from an earlier stream. Returns false if the stream was
+    /// dropped.
     async fn send_held(&self) -> Result<bool, Fault> {
         let (shard, Consume { queue, consumer, .. }) = (&self.at.shard, &self.asked);
         let participant = &self.at.claims.participant;
@@ -358,7 +360,7 @@ impl Consumer {
     }
 }
 
-/// No receive waits so long.
+/// Returns a deadline so far in the future that it is never reached.
 fn far_away() -> Instant {
     Instant::now() + Duration::from_secs(365 * 24 * 60 * 60)
 }

@@ -1,8 +1,8 @@
-//! The open streams of deliveries of one leadership: one for each consumer. A newer one ends the one before, so that no
-//! two streams are given the same deliveries.
+//! Tracks the leader's open delivery streams, one per consumer. A newer stream ends the previous one, so that two
+//! streams never get the same deliveries.
 //!
 //! ```text
-//! begun ──the one before takes nothing more──► alone ──► left, or superseded by a newer one
+//! begun ──previous stream stops leasing──► exclusive ──► closed, or superseded by a newer stream
 //! ```
 
 use std::collections::HashMap;
@@ -15,7 +15,8 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
-/// Whose stream it is. Two participants that use one name are two consumers: neither is given what the other holds.
+/// Identifies a consumer. Two participants that use the same name are different consumers and never get each other's
+/// deliveries.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ConsumerId {
     pub room: RoomUid,
@@ -37,11 +38,12 @@ struct Open {
     /// Name of the stream, given by its gateway or session.
     stream: String,
     superseded: CancellationToken,
-    /// Held by the stream that takes.
+    /// Locked by the stream that is currently allowed to lease items.
     taking: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// A stream's place. Dropping it makes room for nobody: that is the guard's of [`Standing::alone`].
+/// Registration of a consumer's stream. Dropping it does not unblock a newer stream; dropping the guard from
+/// [`Standing::alone`] does.
 #[derive(Debug)]
 pub struct Standing {
     consumers: Arc<Consumers>,
@@ -53,7 +55,7 @@ pub struct Standing {
 }
 
 impl Consumers {
-    /// Begins a stream and ends the one before.
+    /// Registers a stream and ends the consumer's previous one.
     pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Standing {
         self.stand(&mut self.open.lock(), id, stream)
     }
@@ -83,7 +85,7 @@ impl Consumers {
 }
 
 impl Standing {
-    /// Waits until the stream before takes nothing more. This one may, as long as it keeps the guard.
+    /// Waits until the previous stream has stopped leasing. This stream may lease while it holds the returned guard.
     pub async fn alone(&self) -> OwnedMutexGuard<()> {
         self.taking.clone().lock_owned().await
     }

@@ -1,26 +1,27 @@
-//! What the leader of a shard sees happen to the items of its queues, counted for the page of metrics.
+//! Counts queue activity on a shard's leader, for metrics.
 //!
-//! By shard alone: rooms and queues are as many as clients like. Counted from commands and their outcomes, and from what
-//! an entry says has ended. A command that is sent again and answered from memory looks like the first and counts again.
+//! Counts are per shard, because the number of rooms and queues is unbounded. They are derived from commands, their
+//! outcomes, and the expiries that an entry reports. A retried command that is answered from its stored result is
+//! counted again.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_room::operation::{LeaseItems, NackDeliveries, SendItems};
 use conclave_room::{Backlog, DeliveryResult, Endings, Operation, Outcome};
 
-/// Sums over the queues of a shard.
+/// Item counts summed over all queues of a shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
     pub sent: u64,
     pub delivered: u64,
-    /// Those that were taken at most once among them.
+    /// Acknowledged items, including those received in at-most-once mode.
     pub acked: u64,
     pub given_back: u64,
     pub rejected: u64,
     pub ended: Endings,
 }
 
-/// What a command asks for, kept while it is applied.
+/// The kind of queue operation in a command, kept until its outcome can be counted.
 #[derive(Debug, Clone, Copy)]
 pub enum Deed {
     Send {
@@ -31,12 +32,12 @@ pub enum Deed {
     Ack,
     GiveBack,
     Reject,
-    /// Nothing that is counted.
+    /// An operation that is not counted.
     Other,
 }
 
 impl Deed {
-    /// Of each outcome of an operation.
+    /// Classifies an operation. The result applies to each of its outcomes.
     pub fn of(operation: &Operation) -> Self {
         match operation {
             Operation::SendItems(SendItems { items, .. }) => Deed::Send { items: items.len() },
@@ -52,7 +53,7 @@ impl Deed {
 }
 
 impl Tally {
-    /// Adds what a command did.
+    /// Adds a command's outcome to the counts.
     pub fn count(&mut self, deed: Deed, outcome: &Outcome) {
         match (deed, outcome) {
             (Deed::Send { items }, Outcome::Sent { duplicates, .. }) => {
@@ -70,7 +71,7 @@ impl Tally {
         }
     }
 
-    /// Adds what ended in an entry.
+    /// Adds an entry's expired leases, expired items and dead-lettered items to the counts.
     pub fn count_ended(&mut self, ended: Endings) {
         let Endings { leases, lives, deaths } = &mut self.ended;
         *leases += ended.leases;
@@ -83,7 +84,7 @@ fn done(results: &[DeliveryResult]) -> u64 {
     results.iter().filter(|result| **result == DeliveryResult::Done).count() as u64
 }
 
-/// The sums of one replica, over all its leaderships.
+/// Cumulative queue counts of one replica, over all terms in which it was leader.
 #[derive(Debug, Default)]
 pub struct QueueCounts {
     sent: AtomicU64,
@@ -127,23 +128,23 @@ impl QueueCounts {
     }
 }
 
-/// Who is there to take items, as the leader sees it now; nobody where the shard is not led.
+/// Current numbers of receivers on the leader; all zero on a follower.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Takers {
-    /// In the line of their queue.
+    /// Receivers in the wait list of a queue.
     pub waiting: u64,
-    /// Outside of it, because they hold as much as they may.
+    /// Receivers that wait outside the list, because they hold their maximum number of deliveries.
     pub full: u64,
     /// Streams of deliveries that are open.
     pub streams: u64,
 }
 
-/// What the page shows of the queues of one shard.
+/// Queue metrics of one shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueFigures {
     pub shard: u32,
     pub tally: Tally,
     pub takers: Takers,
-    /// None where the shard is not led.
+    /// Item counts by state; zero unless this replica is the leader.
     pub backlog: Backlog,
 }

@@ -1,4 +1,4 @@
-//! What leasing from a queue could bring to one of its consumers: a look before a command is proposed for nothing.
+//! Checks whether a consumer could lease items from a queue, to avoid proposing a command that returns nothing.
 
 use conclave_room::read;
 use conclave_room::{QueueState, QueueView, Refusal};
@@ -8,28 +8,28 @@ use conclave_types::{QueueName, RoomUid};
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
-/// Who would take.
+/// A consumer that wants to lease items from a queue.
 #[derive(Debug, Clone)]
 pub struct Taker {
     pub room: RoomUid,
     pub queue: QueueName,
     pub consumer: String,
-    /// At most once: nothing is leased.
+    /// True for at-most-once delivery, which removes items instead of leasing them.
     pub take: bool,
-    /// Most that it holds; 0 for no such bound.
+    /// Maximum number of deliveries that the consumer may hold; 0 for no limit.
     pub window: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outlook {
-    /// Perhaps something. Or the queue is missing: a lease makes it or says so.
+    /// Items may be available. Also used for a missing queue, which the lease command creates or reports.
     Some {
         ready: u64,
     },
     Nothing,
-    /// Only suspects, which the consumer may not receive now.
+    /// Only suspects (items that may crash a consumer) are ready, and this consumer may not receive them now.
     OnlySuspects,
-    /// The consumer holds as much as it may.
+    /// The consumer holds its maximum number of deliveries.
     ConsumerIsFull,
 }
 
@@ -71,7 +71,7 @@ impl Taker {
         read::may_receive_suspect(&tables, group, self.room, &self.queue, &self.consumer, is_stream).map_err(broken)
     }
 
-    /// A fault once the room is deleted. Who waits there has to ask: nothing more will come.
+    /// Fails if the room was deleted. A waiter must check this, because no further wake-up would come.
     pub fn room_is_there(&self, shard: &Shard) -> Result<(), Fault> {
         let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
         revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))

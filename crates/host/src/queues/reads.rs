@@ -1,4 +1,4 @@
-//! Queues: sizes, settings and rates, items and consumers.
+//! Reads a queue's size, settings, rates, items and consumers.
 
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1;
@@ -16,7 +16,7 @@ use crate::shard::{Shard, broken};
 
 /// Bytes of items after which a page is full.
 const PAGE_BYTES: usize = 512 << 10;
-/// Consumers that are told of a queue.
+/// Maximum number of consumers listed in a queue's statistics.
 const MAX_CONSUMERS: usize = 1_000;
 
 pub async fn get_queue(
@@ -144,13 +144,13 @@ pub async fn get_item(
     Ok(v1::GetItemResponse { item: Some(item), revision })
 }
 
-/// A position in a queue as two hexadecimal digits a byte.
+/// Encodes a position in a queue as a hexadecimal page token.
 fn token(position: &[u8]) -> String {
     position.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn position(token: &str) -> Option<Vec<u8>> {
-    /// A group's name, escaped, and an item behind it.
+    /// Size of the longest position: an escaped group name followed by an item number.
     const MAX_POSITION_BYTES: usize = 2 * 128 + 10;
     let digits: Vec<u8> =
         token.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;
@@ -160,7 +160,7 @@ fn position(token: &str) -> Option<Vec<u8>> {
     Some(digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
 }
 
-/// A queue as it is on this replica.
+/// Returns a queue's current state on this replica.
 pub fn queue_now(
     shard: &Shard,
     room: RoomUid,

@@ -1,8 +1,8 @@
-//! Receives items for a consumer: leases what is ready, or waits for it.
+//! Receives items for a consumer: leases ready items, or waits for some.
 //!
-//! A lease is a command, so it survives this host. The wait is not: it lives in leader memory, and a receive that loses
-//! its host is sent again by the gateway. What the first try had leased comes back then, because the lease remembers
-//! the receive that took it.
+//! A lease is a replicated command, so it survives the loss of this host. The wait exists only in the leader's memory,
+//! so the gateway retries a receive whose host is lost. The retry returns the deliveries of the first attempt, because
+//! each lease records the receive that took it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,15 +35,15 @@ pub struct Receive {
     pub consumer: String,
     pub participant: ParticipantName,
     pub receiver: Receiver,
-    /// The receive was sent before: what it leased then is returned first.
+    /// True for a retry. The deliveries leased by the earlier attempt are returned first.
     pub again: bool,
-    /// At most once: what is delivered is gone.
+    /// True for at-most-once delivery: items are removed as they are delivered.
     pub take: bool,
     /// The consumer restarted and does not know its earlier deliveries.
     pub restarted: bool,
 }
 
-/// Runs a receive to its end: deliveries, an empty reply after the wait, or a fault.
+/// Runs a receive. Returns deliveries, an empty response after the wait, or an error.
 pub async fn receive(
     shard: &Shard,
     leading: &Arc<Leading>,
@@ -55,7 +55,7 @@ pub async fn receive(
     }
     let mut must_ask = request.again || matches!(request.receiver, Receiver::Request { .. });
     let taker = request.taker();
-    // Join before looking: a send in between wakes this receive.
+    // Join the wait list before checking the queue, so that a concurrent send wakes this receive.
     let mut place = leading.waiters.join(request.room, &request.queue);
     loop {
         let outlook = taker.outlook(shard)?;
@@ -67,10 +67,10 @@ pub async fn receive(
             }
             must_ask = false;
         }
-        // It is there now: one that is missing later was deleted.
+        // The queue exists now, so if it is missing later it was deleted and must not be recreated.
         request.create = false;
         if outlook == Outlook::ConsumerIsFull {
-            // Not in the line: it would only pass on what others can use.
+            // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
             drop(place);
             if !freed(shard, leading, &taker, until).await? {
                 let place = leading.waiters.join(request.room, &request.queue);
@@ -94,7 +94,7 @@ pub async fn receive(
     }
 }
 
-/// Waits until the taker's consumer holds less than it may, or the time is over. Returns whether it does.
+/// Waits until the consumer is below its delivery limit. Returns false if `until` passes first.
 pub async fn freed(shard: &Shard, leading: &Leading, taker: &Taker, until: Instant) -> Result<bool, Fault> {
     loop {
         let mut full = leading.waiters.while_full(taker.room, &taker.queue, &taker.consumer);
@@ -111,8 +111,8 @@ pub async fn freed(shard: &Shard, leading: &Leading, taker: &Taker, until: Insta
     }
 }
 
-/// The empty answer. It says that nothing was ready, so the leadership is confirmed first, and what came up meanwhile
-/// is still taken.
+/// Finishes a receive whose wait has timed out. An empty response claims that nothing was ready, so this confirms
+/// leadership first and leases any items that became ready meanwhile.
 async fn empty(
     shard: &Shard,
     leading: &Leading,
@@ -131,8 +131,8 @@ async fn empty(
     response(leased, leading.time.stamp())
 }
 
-/// The next in line is woken only if more is ready than was taken: who is woken for nothing may look again just after
-/// the one behind it took what came.
+/// Arranges to wake the next waiter only if items remain. A waiter woken needlessly could check the queue just after a
+/// later waiter took the newly arrived items.
 pub fn tell_what_is_left(shard: &Shard, taker: &Taker, place: &mut Place<'_>) -> Result<(), Fault> {
     match taker.outlook(shard)? {
         // Other waiters may receive these items.
@@ -179,7 +179,7 @@ async fn lease(leading: &Leading, request: &Receive) -> Result<(Vec<DeliveredIte
     propose_lease(leading, request.participant.clone(), operation).await
 }
 
-/// Proposes a lease and waits for what it brings.
+/// Proposes a lease and returns its deliveries.
 pub async fn propose_lease(
     leading: &Leading,
     participant: ParticipantName,

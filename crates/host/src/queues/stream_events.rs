@@ -1,12 +1,12 @@
 //! Records when clients of delivery streams start, resume and disconnect.
 //!
-//! The state machine needs this to count a crash as a failed attempt, but not a change of host or gateway. A host
-//! cannot tell the two apart when a connection breaks. Two others can:
+//! The state machine needs this to count a client crash as a failed attempt, but not a change of host or gateway. A
+//! host cannot distinguish the two when a connection breaks, so it relies on two signals:
 //!
 //! - The gateway of a `ConsumeItems` stream reports when the client has disconnected.
 //! - A session ends. If its client is still alive, it resumes the session, which revokes the disconnect.
 //!
-//! If the gateway stops together with the client, nobody reports the crash. The next client then receives the
+//! If the gateway stops together with the client, the crash is not reported. The next client then receives the
 //! deliveries again with the same attempt numbers.
 
 use conclave_room::operation::RecordStreamEvent;

@@ -1,12 +1,12 @@
-//! Receives that wait for an item, first come first served, a line for each queue; and consumers that hold as much as
-//! they may, who wait outside until they hold less.
+//! Keeps a FIFO wait list of receivers for each queue. Consumers at their delivery limit wait separately until they
+//! hold fewer.
 //!
-//! Leader memory only: a waiter that is lost with its leader is asked again by the gateway. A waiter takes its place
-//! before its queue is looked at, so a send between look and wait cannot be missed. Waking is a hint; the one who is
-//! woken leases, and wakes the next while more is ready.
+//! The lists exist only in the leader's memory; after a leader change the gateway retries the receive. A waiter joins
+//! the list before it checks the queue, so a send between check and wait is not missed. A wake-up is only a hint: the
+//! woken waiter leases items, and wakes the next if more are ready.
 //!
-//! Invariants: a wake is never lost. Whoever came or was woken and leaves without having found its queue empty, for
-//! instance because its client went away, passes the wake on. And whoever was woken for nothing keeps its place.
+//! Invariants: a wake-up is never lost. A waiter that leaves without having seen its queue empty, for example because
+//! its client disconnected, passes the wake-up on. A waiter that is woken and finds nothing keeps its position.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, oneshot};
 
-/// By ticket: the lowest came first.
+/// A queue's waiters by ticket number; the lowest ticket arrived first.
 type Waiting = BTreeMap<u64, oneshot::Sender<()>>;
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub struct Waiters {
     queues: Mutex<HashMap<(RoomUid, QueueName), Waiting>>,
     next_ticket: AtomicU64,
     full: Mutex<HashMap<ConsumerId, Arc<Notify>>>,
-    /// How many places and [`WhileFull`]s there are.
+    /// Number of wait list entries and of [`WhileFull`]s.
     counts: Counts,
 }
 
@@ -40,7 +40,7 @@ struct Counts {
 type ConsumerId = (RoomUid, QueueName, String);
 
 impl Waiters {
-    /// Takes a place at the end of a queue's line.
+    /// Adds a waiter to the end of a queue's wait list.
     pub fn join(&self, room: RoomUid, queue: &QueueName) -> Place<'_> {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (woken, is_alone) = self.stand(room, queue, ticket);
@@ -48,7 +48,7 @@ impl Waiters {
         Place { waiters: self, room, queue: queue.clone(), ticket, woken, is_alone, holds_wake: true }
     }
 
-    /// Returns what wakes it, and whether nobody else stands there.
+    /// Inserts a ticket into the wait list. Returns its wake-up channel, and whether the list was empty.
     fn stand(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<()>, bool) {
         let (wake, woken) = oneshot::channel();
         let mut queues = self.queues.lock();
@@ -68,18 +68,18 @@ impl Waiters {
         }
     }
 
-    /// Receives and consumers that stand in a queue's line.
+    /// Returns the number of waiters in a queue's wait list.
     pub fn waiting(&self, room: RoomUid, queue: &QueueName) -> usize {
         self.queues.lock().get(&(room, queue.clone())).map_or(0, BTreeMap::len)
     }
 
-    /// How many stand in all lines, and how many wait outside.
+    /// Returns the number of waiters in all wait lists, and the number that wait at their delivery limit.
     pub fn counts(&self) -> (u64, u64) {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         (of(&self.counts.places), of(&self.counts.full))
     }
 
-    /// Waits outside, from now on, until the consumer holds less.
+    /// Registers for a notification when the consumer holds fewer deliveries.
     pub fn while_full(&self, room: RoomUid, queue: &QueueName, consumer: &str) -> WhileFull<'_> {
         let id = (room, queue.clone(), consumer.to_owned());
         let notify = self.full.lock().entry(id.clone()).or_default().clone();
@@ -87,7 +87,7 @@ impl Waiters {
         WhileFull { waiters: self, id, freed: Some(Box::pin(notify.clone().notified_owned())), notify: Some(notify) }
     }
 
-    /// A consumer holds less: all its receives look again.
+    /// Wakes all receives of a consumer that now holds fewer deliveries.
     pub fn wake_consumer(&self, room: RoomUid, queue: QueueName, consumer: String) {
         let full = self.full.lock();
         if !full.is_empty()
@@ -97,7 +97,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes the first who still waits.
+    /// Wakes the first waiter in a queue's wait list.
     pub fn wake_one(&self, room: RoomUid, queue: &QueueName) {
         self.wake_from(room, queue, 0);
     }
@@ -117,17 +117,17 @@ impl Waiters {
         }
     }
 
-    /// Every consumer of a queue may hold more: those that are full look again.
+    /// Wakes a queue's full consumers after their delivery limit was raised.
     pub fn wake_consumers(&self, room: RoomUid, queue: &QueueName) {
         self.wake_full(|of, name| of == room && name == queue);
     }
 
-    /// A queue is gone: all who wait for its items look again.
+    /// Wakes all waiters of a deleted queue.
     pub fn wake_queue(&self, room: RoomUid, queue: &QueueName) {
         self.wake_all(|of, name| of == room && name == queue);
     }
 
-    /// A room is gone: all who wait in it look again.
+    /// Wakes all waiters of a deleted room.
     pub fn wake_room(&self, room: RoomUid) {
         self.wake_all(|of, _| of == room);
     }
@@ -137,7 +137,7 @@ impl Waiters {
             let is_woken = which(*room, queue);
             if is_woken {
                 for waiter in std::mem::take(waiting).into_values() {
-                    // Whoever left meanwhile needs no wake.
+                    // Ignore the error: a waiter that has left needs no wake-up.
                     let _ = waiter.send(());
                 }
             }
@@ -152,7 +152,7 @@ impl Waiters {
     }
 }
 
-/// A receive whose consumer is full. What frees it after this was made is not missed.
+/// A wait for a consumer to drop below its delivery limit. Notifications after its creation are not missed.
 pub struct WhileFull<'a> {
     waiters: &'a Waiters,
     id: ConsumerId,
@@ -173,14 +173,14 @@ impl Drop for WhileFull<'_> {
         self.waiters.counts.full.fetch_sub(1, Ordering::Relaxed);
         (self.freed, self.notify) = (None, None);
         let mut full = self.waiters.full.lock();
-        // The last one leaves nothing behind.
+        // The consumer's last waiter removes the map entry.
         if full.get(&self.id).is_some_and(|notify| Arc::strong_count(notify) == 1) {
             full.remove(&self.id);
         }
     }
 }
 
-/// One waiter's place. Dropping it leaves the line and passes on a wake that was not used.
+/// A waiter's entry in a wait list. Dropping it leaves the list and passes on an unused wake-up.
 #[derive(Debug)]
 pub struct Place<'a> {
     waiters: &'a Waiters,
@@ -188,36 +188,36 @@ pub struct Place<'a> {
     queue: QueueName,
     ticket: u64,
     woken: oneshot::Receiver<()>,
-    /// Nobody else stood in line when it was taken. Who finds others there need not look at the queue before it is woken:
-    /// if more is ready, one of them has been woken, or has still to look.
+    /// True if the list was empty when this waiter joined. Otherwise it need not check the queue until it is woken: if
+    /// items are ready, an earlier waiter has been woken or has yet to check.
     pub is_alone: bool,
-    /// It was taken, or a wake came, and that led to no look at the queue yet; or more is ready than was taken.
+    /// True if dropping this entry must wake the next waiter: the queue was not checked since the join or the last
+    /// wake-up, or items remain.
     holds_wake: bool,
 }
 
 impl Place<'_> {
-    /// Waits to be woken; then stands in the same place again, to be woken for what comes after the next look. May be
-    /// dropped at the await without losing a wake.
+    /// Waits for a wake-up, then rejoins the list at the same position. Cancel-safe: no wake-up is lost.
     pub async fn woken(&mut self) {
-        // The sender stays in the line until it wakes; a closed channel would only mean one look too many.
+        // The sender stays in the list until it fires. A closed channel would only cause one extra check.
         let _ = (&mut self.woken).await;
         self.holds_wake = true;
         (self.woken, _) = self.waiters.stand(self.room, &self.queue, self.ticket);
     }
 
-    /// The queue was left empty after the last wake: that one is used up.
+    /// Records that the queue was found empty, which consumes the last wake-up.
     pub fn left_nothing(&mut self) {
         self.holds_wake = false;
     }
 
-    /// Passes an unused wake-up to the next waiter in line and keeps this place.
+    /// Passes an unused wake-up to the next waiter and keeps this position in the list.
     pub fn pass_on(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
             self.waiters.wake_from(self.room, &self.queue, self.ticket + 1);
         }
     }
 
-    /// Items were taken, and more are ready: the next is woken once this place is left.
+    /// Records that more items are ready, so that dropping this entry wakes the next waiter.
     pub fn left_some(&mut self) {
         self.holds_wake = true;
     }
@@ -225,7 +225,7 @@ impl Place<'_> {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        // Closed first: a wake comes either before, and is seen here, or goes to the next by itself.
+        // Close first: an earlier wake-up is seen below, and a later one skips this waiter.
         self.woken.close();
         self.waiters.counts.places.fetch_sub(1, Ordering::Relaxed);
         self.waiters.leave(self.room, &self.queue, self.ticket);
@@ -388,7 +388,7 @@ mod tests {
         let mut second = waiters.join(room(), &queue());
         assert!(first.is_alone && !second.is_alone);
         assert!(!is_woken(&mut second));
-        // It left without a look, as one that is full does.
+        // The first waiter leaves without checking the queue, as a full consumer does.
         drop(first);
         assert!(is_woken(&mut second));
     }

@@ -1,8 +1,8 @@
-//! Slows clients' writes while the store is behind with flushes and compactions.
+//! Throttles client writes while the store is behind with flushes and compactions.
 //!
-//! A write waits in proportion to its bytes, and longer the further the store is behind. So whoever sends much is slowed, a
-//! small write hardly notices, and the rate settles where the store keeps up. The host's own work, votes, heartbeats and
-//! entries of other hosts pass.
+//! A write is delayed in proportion to its size, and longer the further the store is behind. Heavy writers are slowed,
+//! small writes are barely affected, and the rate settles at what the store can sustain. The host's own commands,
+//! votes, heartbeats and entries from other hosts are not throttled.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,21 +10,21 @@ use std::time::Duration;
 use conclave_storage::Engine;
 use conclave_telemetry::instruments::HostInstruments;
 
-/// Makes 64 KiB wait 1 ms at a pressure of 0.1, 30 ms at 0.5 and a second at 1.
+/// Delay curve: a write of 64 KiB waits 1 ms at a store pressure of 0.1, 30 ms at 0.5 and one second at 1.
 const WAIT_MS_PER_BYTE: f64 = 1.0 / 65_536.0;
 const STEEPNESS: f64 = 7.0;
-/// A call that would wait longer is refused. Its client comes again after that time.
+/// Maximum delay. A call that would wait longer is refused, and its client retries after the computed delay.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
-/// Longest delay that the client of a refused call is told.
+/// Maximum retry delay suggested to the client of a refused call.
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
-/// Holds back the writes of a host's clients.
+/// Delays client writes according to store pressure.
 pub struct Intake {
     engine: Arc<dyn Engine>,
     instruments: Arc<HostInstruments>,
 }
 
-/// A write would have to wait too long.
+/// Error for a write whose delay would exceed the maximum.
 pub struct Overloaded {
     pub retry_after: Duration,
 }
@@ -34,7 +34,7 @@ impl Intake {
         Arc::new(Intake { engine, instruments })
     }
 
-    /// Returns when a call with so many bytes may be proposed, or refuses it.
+    /// Waits until a write of size `bytes` may be proposed, or refuses it.
     pub async fn admit(&self, bytes: usize) -> Result<(), Overloaded> {
         let wait = wait_for(bytes, self.engine.pressure());
         if wait > LONGEST_WAIT {
@@ -48,7 +48,7 @@ impl Intake {
         Ok(())
     }
 
-    /// Returns the time for which a session that has just sent so many bytes is not read.
+    /// Returns how long to stop reading from a session that has just sent `bytes`.
     pub fn pause_after(&self, bytes: usize) -> Duration {
         let pause = wait_for(bytes, self.engine.pressure()).min(LONGEST_WAIT);
         if !pause.is_zero() {
@@ -60,7 +60,7 @@ impl Intake {
 
 fn wait_for(bytes: usize, pressure: f64) -> Duration {
     let wait_ms = bytes as f64 * WAIT_MS_PER_BYTE * (STEEPNESS * pressure.clamp(0.0, 2.0)).exp_m1();
-    // The timer knows no shorter times.
+    // The timer's resolution is 1 ms.
     if wait_ms < 1.0 { Duration::ZERO } else { Duration::from_secs_f64(wait_ms / 1e3) }
 }
 

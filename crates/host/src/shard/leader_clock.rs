@@ -1,36 +1,38 @@
-//! The clock a leader stamps entries with.
+//! The clock with which a leader timestamps log entries.
 //!
-//! Leases and expiries are judged by the stamps in the log, so one bad wall clock must not reach them. A leadership
-//! starts at its own wall clock, but at most 1 s from the voters' median and never before what is applied, and from then on follows the monotonic clock,
-//! drawn towards the voters' median by at most a tenth of the time that passes. The wall clock alone never moves it.
+//! Leases and expiries depend on these timestamps, so one bad wall clock must not affect them. A new leader starts at
+//! its own wall clock, but within 1 s of the voters' median and never before the last applied timestamp. It then
+//! follows the monotonic clock, slewed toward the median by at most a tenth of the elapsed time. The local wall clock
+//! alone never moves it.
 //!
-//! Pure: the caller passes every reading.
+//! This module reads no clocks: the caller passes every reading.
 
 use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// How far from the voters' median a new leader may start. A lease is promised to be off by two seconds at most: this is
-/// one of them, and the clocks that are right may differ by the other.
+/// Maximum distance between a new leader's start time and the voters' median. Leases are promised to be accurate to two
+/// seconds: one for this tolerance, and one for differences between correct clocks.
 pub const MEDIAN_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// A clock that is further behind what was applied is wrong: what was applied was stamped by the time of a majority. Far more
-/// than a leader may be ahead, so that no clock that is right is taken for one.
+/// A clock that lags the last applied timestamp by more than this is wrong, because that timestamp followed a
+/// majority's time. The value far exceeds a leader's allowed lead, so that no correct clock is excluded.
 const SURELY_BEHIND: Duration = Duration::from_secs(60);
 
-/// A leader is drawn towards the median by at most one part in this many.
+/// The clock is slewed toward the median by at most the elapsed time divided by this.
 const SLEW_DIVISOR: i64 = 10;
 
 #[derive(Debug)]
 pub struct LeaderClock {
-    /// The present stamp, in microseconds so that slewing does not lose fractions.
+    /// The current timestamp, in microseconds so that slewing does not lose fractions.
     now_us: i64,
     /// The monotonic reading that `now_us` belongs to.
     read_at: Duration,
 }
 
 impl LeaderClock {
-    /// Starts a leadership. `median` is [`lower_median`] of the voters' wall clocks, own included.
+    /// Starts the clock of a new leader. `median` is the [`lower_median`] of the voters' wall clocks, including its
+    /// own.
     pub fn start(applied: Timestamp, wall: Timestamp, median: Timestamp, monotonic: Duration) -> Self {
         let tolerance = MEDIAN_TOLERANCE.as_millis() as u64;
         let bounded = wall.clamp(median.minus_ms(tolerance), median.plus_ms(tolerance));
@@ -38,18 +40,18 @@ impl LeaderClock {
         LeaderClock { now_us: base.0.saturating_mul(1_000).min(i64::MAX as u64) as i64, read_at: monotonic }
     }
 
-    /// The stamp while no other voter is heard: straight on, because the wall clock alone never moves a leader's time.
+    /// Returns the timestamp when no other voter's clock is known. Advances by monotonic time without slewing.
     pub fn stamp_unheard(&mut self, monotonic: Duration) -> Timestamp {
         self.advance(monotonic, |_| 0)
     }
 
-    /// The stamp for an entry proposed now. Never lower than the one before.
+    /// Returns the timestamp for an entry proposed now. Timestamps never decrease.
     pub fn stamp(&mut self, monotonic: Duration, median: Timestamp) -> Timestamp {
         let median_us = median.0.saturating_mul(1_000).min(i64::MAX as u64) as i64;
         self.advance(monotonic, |straight| median_us.saturating_sub(straight))
     }
 
-    /// Moves on by the time that passed, drawn by at most a tenth of it towards where `error` says the goal lies.
+    /// Advances by the elapsed time, plus the correction from `error`, limited to a tenth of the elapsed time.
     fn advance(&mut self, monotonic: Duration, error: impl FnOnce(i64) -> i64) -> Timestamp {
         let passed_us = monotonic.saturating_sub(self.read_at).as_micros().min(i64::MAX as u128) as i64;
         let straight = self.now_us.saturating_add(passed_us);
@@ -60,9 +62,8 @@ impl LeaderClock {
     }
 }
 
-/// The lower median of the voters' clocks: with an even number of readings the earlier of the two in the middle, so that
-/// a minority of clocks that run ahead cannot pull it forward. Clocks that are surely behind `applied` do not count while
-/// there are others: of two hosts one of which is hours behind, it would else be the wrong one that counts.
+/// Returns the lower median of the voters' clocks, so that a minority of fast clocks cannot pull it forward. Clocks far
+/// behind `applied` are ignored unless all are; otherwise, of two hosts, one that is hours behind would set the median.
 pub fn lower_median(applied: Timestamp, own: Timestamp, others: impl IntoIterator<Item = Timestamp>) -> Timestamp {
     let mut readings: Vec<Timestamp> = others.into_iter().chain([own]).collect();
     readings.sort_unstable();

@@ -1,7 +1,7 @@
-//! What a shard has only while it is led here: the proposer, its time, waiting receives, attached streams, who is present,
-//! and the hub that tells followers what happens.
+//! Holds the state that a shard has only on its leader: the proposer, the shard's time, waiting receives, session
+//! streams, presence, and the event hub.
 //!
-//! All of it is memory that dies with the leadership; a new leader begins with none, and gateways attach again.
+//! All of it is in memory and is dropped when leadership ends. A new leader starts empty, and gateways re-attach.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,11 +30,11 @@ use crate::shard::proposer::Proposer;
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
 
-/// Most due entries that one `Advance` handles, so that a burst of them does not hold up the shard.
+/// Maximum number of deadlines that one `Advance` command handles, so that a burst does not block the shard.
 const ADVANCE_LIMIT: u32 = 512;
 
-/// Server streams of one shard that are open at once. Each costs a position in the hub and what its connection holds;
-/// the bound on calls under way does not count them, because their calls have been answered.
+/// Maximum number of open server streams per shard. Each costs a hub position and connection buffers. The limit on
+/// concurrent calls does not cover them, because a call ends once its stream is open.
 pub const MAX_STREAMS: usize = 8_192;
 
 pub struct Leading {
@@ -43,20 +43,20 @@ pub struct Leading {
     pub time: Arc<ShardTime>,
     pub waiters: Waiters,
     pub consumers: Arc<Consumers>,
-    /// How many streams of deliveries are open.
+    /// Number of open delivery streams.
     pub delivery_streams: AtomicU64,
     pub streams: Streams,
     pub hub: Hub,
     pub presence: Presence,
     pub awareness: Awareness,
     pub documents: Documents,
-    /// Places for server streams, see [`MAX_STREAMS`].
+    /// Permits for server streams; see [`MAX_STREAMS`].
     pub plain_streams: Arc<Semaphore>,
-    /// Cancelled once the leadership is over, by the shard or by the proposer whose entry the group refused.
+    /// Cancelled when leadership ends: by the shard, or by the proposer when the group refuses an entry.
     pub ended: CancellationToken,
 }
 
-/// What a leadership takes from the shard and its host.
+/// The parts of the shard and host that the leader state needs.
 pub struct Surroundings {
     pub time: ShardTime,
     pub level: AgreedLevel,
@@ -67,7 +67,7 @@ pub struct Surroundings {
 }
 
 impl Leading {
-    /// Begins a leadership; its tasks are `tasks`' and end with `ended`.
+    /// Creates the leader state. Its tasks are spawned on `tasks` and stop when `ended` is cancelled.
     pub fn begin(group: Group, term: LeaderTerm, surroundings: Surroundings, tasks: &TaskTracker) -> Arc<Leading> {
         let Surroundings { time, level, next_due, instruments, intake } = surroundings;
         let (proposer, proposing) = Proposer::new(intake);
@@ -96,14 +96,14 @@ impl Leading {
         leading
     }
 
-    /// Who is there to take items now.
+    /// Returns the current numbers of waiting receivers and delivery streams.
     pub fn takers(&self) -> Takers {
         let (waiting, full) = self.waiters.counts();
         Takers { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
     }
 
-    /// Runs the effects of written entries, before anybody has their outcomes. On the thread that applies: followers are
-    /// only told that there is something.
+    /// Runs the effects of written entries, before their outcomes are returned. This runs on the apply thread, so
+    /// subscribers are only woken and do their work elsewhere.
     pub fn run(&self, effects: Vec<Effect>) {
         let mut changed = Vec::new();
         for effect in effects {
@@ -121,7 +121,7 @@ impl Leading {
                     self.presence.forget_room(room);
                     self.awareness.forget_room(room);
                 }
-                // Of every replica, whether it leads or not: the machine's.
+                // The state machine handles these on every replica, leader or not.
                 Effect::DocumentDropped { .. } | Effect::VersionDeleted { .. } => {}
             }
         }
@@ -129,7 +129,7 @@ impl Leading {
     }
 }
 
-/// Proposes `Advance` whenever the head of the due index is reached. An idle shard neither wakes nor writes.
+/// Proposes `Advance` whenever the shard's earliest deadline is reached. An idle shard neither wakes nor writes.
 async fn run_timer(leading: Arc<Leading>, mut next_due: watch::Receiver<Option<Timestamp>>) {
     loop {
         let due = *next_due.borrow_and_update();
@@ -142,11 +142,11 @@ async fn run_timer(leading: Arc<Leading>, mut next_due: watch::Receiver<Option<T
         tokio::select! {
             () = leading.ended.cancelled() => return,
             changed = next_due.changed() => if changed.is_err() { return },
-            // The shard's time may run slower than the timer: too early is looked at again, not written.
+            // Shard time may run slower than the timer; after an early wake-up, wait again instead of proposing.
             () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
                 let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
                 if let Err(reason) = leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await {
-                    debug!(%reason, "due work is left to the next leader");
+                    debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
                     return;
                 }
             }

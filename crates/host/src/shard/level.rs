@@ -4,8 +4,8 @@ use conclave_cluster::TableWatch;
 use conclave_types::FeatureLevel;
 use conclave_types::limits::{MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-/// The level as this host knows it. It may rise a moment later here than elsewhere, and never falls: what an older level
-/// allows is understood for ever.
+/// The cluster's feature level as this host knows it. It may rise slightly later than on other hosts, which is safe,
+/// because commands of older levels are always understood. It never falls.
 #[derive(Clone, Default)]
 pub struct AgreedLevel(Option<TableWatch>);
 
@@ -14,14 +14,14 @@ impl AgreedLevel {
         AgreedLevel(Some(table))
     }
 
-    /// Without a cluster, as in tests of one shard, there is nobody older. In a cluster of a higher level than this version
-    /// understands the host soon ends; what it proposes until then is by its own rules, and says so.
+    /// Returns the current level; the latest one if there is no cluster, as in single-shard tests. If the cluster's
+    /// level is higher than this version supports, the host soon exits; until then it proposes at its own latest level.
     pub fn now(&self) -> FeatureLevel {
         let Some(table) = &self.0 else { return FeatureLevel::LATEST };
         table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level.min(FeatureLevel::LATEST))
     }
 
-    /// Most bytes of one document update. Hosts of the first level cannot read documents with a larger one.
+    /// Returns the maximum size of a document update. Hosts at the first feature level cannot read larger updates.
     pub fn max_update_bytes(&self) -> usize {
         if self.now() == FeatureLevel::FIRST { UPDATE_PART_BYTES } else { MAX_UPDATE_BYTES }
     }

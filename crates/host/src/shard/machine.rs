@@ -1,8 +1,8 @@
 //! Drives the room state machine with a shard's committed entries.
 //!
-//! Between two entries of one `apply` the writes of the first are not in the engine yet, so the second reads through
-//! them. Effects wait for `written`. Where the shard is not led they are dropped, but for what concerns this replica's own
-//! form of documents: that is the compactor's everywhere.
+//! Within one `apply`, earlier entries' writes are not yet in the engine, so later entries read them from the pending
+//! batch. Effects run in `written`. A follower drops them, except those that concern its local document storage, which
+//! the compactor needs on every replica.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -26,17 +26,17 @@ use crate::queues::counts::{Deed, QueueCounts, Tally};
 use crate::shard::leadership::Leading;
 use crate::shard::tables::EngineTables;
 
-/// What the machine tells the rest of its shard.
+/// State shared between the state machine and the rest of its shard.
 pub struct MachineSignals {
-    /// The present leadership, if the shard is led here.
+    /// The leader state, if this replica is the leader.
     pub leading: RwLock<Option<Arc<Leading>>>,
     /// The earliest deadline in the shard's tables.
     pub next_due: watch::Sender<Option<Timestamp>>,
-    /// What there is to compact and to sweep.
+    /// Pending work for the document compactor.
     pub marks: Marks,
-    /// Documents that wait for a version.
+    /// Documents that await an automatic version.
     pub edited: Edited,
-    /// What happened to items while the shard was led here.
+    /// Queue item counts from this replica's time as leader.
     pub queues: QueueCounts,
     pub instruments: Arc<HostInstruments>,
 }
@@ -55,13 +55,13 @@ impl Default for MachineSignals {
 }
 
 impl MachineSignals {
-    /// Reads the head of the due index and tells the timer when it changed. Reads under the channel's lock: of two that
-    /// tell at once the later has read later, so an old deadline never replaces a newer one.
+    /// Reads the shard's earliest deadline and notifies the timer if it changed. The read happens under the channel's
+    /// lock, so a concurrent caller cannot overwrite a newer deadline with an older one.
     pub fn tell_next_due(&self, group: GroupId, engine: &dyn Engine) {
         self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
             Ok(due) => std::mem::replace(present, due) != due,
             Err(reason) => {
-                error!(group = group.0, %reason, "the due index cannot be read");
+                error!(group = group.0, %reason, "cannot read the index of deadlines");
                 false
             }
         });
@@ -72,15 +72,16 @@ pub struct ShardMachine {
     group: GroupId,
     engine: Arc<dyn Engine>,
     signals: Arc<MachineSignals>,
-    /// Effects of the entries applied last, not yet run.
+    /// Effects of the last applied entries that have not run yet.
     effects: Vec<Effect>,
-    /// What they did to items, not yet counted.
+    /// Item counts of the last applied entries, not yet added to the metrics.
     tally: Tally,
-    /// Of the entry that is applied; kept for its memory.
+    /// Queue actions of the entry being applied; a field only to reuse the allocation.
     deeds: Vec<Deed>,
-    /// What the last batch left decoded. Only this machine changes what it is of, or is told of it.
+    /// Cache of the records decoded by the last batch. It stays valid because this machine makes, or is notified of,
+    /// every change to them.
     warm: Warm,
-    /// The due index changed with the entries applied last.
+    /// True if the last applied entries changed the index of deadlines.
     due_changed: bool,
 }
 
@@ -152,7 +153,7 @@ impl StateMachine for ShardMachine {
             self.signals.queues.add(tally);
             leading.documents.follow(&effects);
             leading.run(effects);
-            // Who begins to lead tells what it finds.
+            // Only a leader needs the deadline; a new leader reads it when it starts.
             if std::mem::take(&mut self.due_changed) {
                 self.tell_next_due();
             }
@@ -168,7 +169,7 @@ impl StateMachine for ShardMachine {
     }
 }
 
-/// A planted bug's: whatever attempt is acknowledged, it is taken for the one that is out.
+/// Implements a deliberately injected bug: treats an ack of any attempt as an ack of the attempt in flight.
 fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
     let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
         return Ok(());
@@ -267,7 +268,7 @@ mod tests {
         assert_eq!(behind.send(), 1);
         behind.replace_state(&ahead.state());
         assert_eq!((ahead.send(), behind.send()), (4, 4));
-        // The index is the clock here, and theirs differ by the entries that one of them never saw.
+        // Compare only keys: timestamps here come from the log index, which differs between the two replicas.
         let items = |replica: &Replica| replica.state().keys().cloned().collect::<Vec<_>>();
         assert_eq!(items(&ahead), items(&behind));
     }

@@ -1,8 +1,9 @@
-//! Turns commands into log entries: what arrives while an entry is on its way shares the next one.
+//! Batches commands into log entries.
 //!
-//! One proposer serves one leadership of one shard and proposes bound to it. Entries are begun one after the other, so the
-//! order of the queue is the order of the log. One is under way, and a second once there is enough for it. Commands that
-//! arrive during one round trip form the next entry. Only leases and acks may wait beyond that ([`anticipation`]).
+//! A proposer serves one shard for one leadership, and its proposals are bound to that term. Entries start one after
+//! another, so queue order is log order. One entry is in flight, and a second once enough commands are waiting.
+//! Commands that arrive during one round trip form the next entry. Only leases and acks may wait longer
+//! ([`anticipation`]).
 
 mod anticipation;
 
@@ -28,21 +29,21 @@ use crate::shard::intake::{Intake, Overloaded};
 use crate::shard::level::AgreedLevel;
 use crate::shard::time::ShardTime;
 
-/// Commands of one shard that are queued or under way, each counted by its outcomes. With more, unary calls are shed and
-/// sessions stop reading, each waiting its turn: so one session's full window never stands before another's single frame.
-/// Two of the largest entries; more would only be latency.
+/// Maximum commands of one shard that are queued or in flight, counted by their outcomes. At the limit, unary calls are
+/// rejected and sessions stop reading and wait in order, so one session's full window cannot starve another's single
+/// frame. The value equals two entries of maximum size; more would only add latency.
 pub const MAX_QUEUED_COMMANDS: usize = 2_048;
 
-/// Why a command has no outcome.
+/// Reason why a proposed command has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unproposed {
-    /// Never appended: safe to propose elsewhere.
+    /// The command was never appended, so it is safe to propose it elsewhere.
     #[error("this replica does not lead the shard")]
     NotLeader,
-    /// May or may not happen, now or later.
+    /// The command may or may not be committed, now or later.
     #[error("leadership was lost while the write was under way")]
     Unknown,
-    /// Never appended: the shard or the store has more work than it takes.
+    /// The command was never appended, because the shard or the store is overloaded.
     #[error("the shard is overloaded")]
     Overloaded { retry_after: Duration },
 }
@@ -59,9 +60,9 @@ impl From<Unproposed> for Fault {
 
 struct Proposal {
     commands: Vec<Command>,
-    /// That the commands have: what they count as.
+    /// Number of outcomes of the commands, which is their weight against the limits.
     outcomes: usize,
-    /// The queue's room that the commands take until they are answered.
+    /// Queue capacity that the commands occupy until they are answered.
     room: OwnedSemaphorePermit,
     answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
     passage: Passage,
@@ -98,8 +99,8 @@ impl Proposer {
         (Proposer { queue, room: room.clone(), intake }, ProposerLoop { proposals, room })
     }
 
-    /// Queues commands that go into one entry, waiting for room in the queue. Dropping the future queues nothing.
-    /// `passage` holds those that are traced.
+    /// Queues commands for one entry, waiting for queue capacity. Cancel-safe: queues nothing if dropped. `passage`
+    /// holds the tracing state of traced commands.
     pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, Unproposed> {
         let outcomes = commands.iter().map(Command::outcomes).sum();
         let places = MAX_QUEUED_COMMANDS.min(outcomes) as u32;
@@ -107,8 +108,8 @@ impl Proposer {
         self.send(commands, outcomes, room, passage)
     }
 
-    /// Queues a client's command and waits for its outcome. Slowed while the store is behind; refuses at once when the queue
-    /// is full.
+    /// Queues a client's command and waits for its outcome. Is throttled under store pressure, and fails at once if the
+    /// queue is full.
     pub async fn propose(&self, command: Command) -> Result<Outcome, Unproposed> {
         let admitted = self.intake.admit(bytes_of(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| Unproposed::Overloaded { retry_after })?;
@@ -121,13 +122,14 @@ impl Proposer {
         outcomes.pop().ok_or(Unproposed::Unknown)
     }
 
-    /// As [`Proposer::propose`], but waits for room: for what the host does by itself, and for what a session waits for.
+    /// Proposes like [`Proposer::propose`], but waits for queue capacity. Used for the host's own commands and for
+    /// commands that a session waits for.
     pub async fn propose_in_turn(&self, command: Command) -> Result<Outcome, Unproposed> {
         let mut outcomes = outcome_of(self.queue(vec![command], Passage::of_current()).await?).await?;
         outcomes.pop().ok_or(Unproposed::Unknown)
     }
 
-    /// Returns the time for which a session that has just queued so many bytes is not read.
+    /// Returns how long to stop reading from a session that has just queued `bytes`.
     pub fn pause_after(&self, bytes: usize) -> Duration {
         self.intake.pause_after(bytes)
     }
@@ -146,20 +148,20 @@ impl Proposer {
     }
 }
 
-/// Waits for queued commands. A queue that closed before it proposed them never appended them.
+/// Waits for the outcomes of queued commands. If the queue closed before proposing them, they were never appended.
 pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, Unproposed> {
     outcomes.await.unwrap_or(Err(Unproposed::NotLeader))
 }
 
-/// The proposing side of the queue, driven by the leadership that owns it.
+/// The receiving end of the proposal queue, run as a task of the leader.
 pub struct ProposerLoop {
     proposals: mpsc::UnboundedReceiver<Proposal>,
     room: Arc<Semaphore>,
 }
 
 impl ProposerLoop {
-    /// Proposes until the leadership ends, or until the group refuses an entry, which ends it. What is still queued then
-    /// was never appended and is answered so.
+    /// Proposes entries until leadership ends or the group refuses an entry, which ends it too. Commands still queued
+    /// then were never appended and fail with `NotLeader`.
     pub async fn run(
         mut self,
         group: Group,
@@ -207,7 +209,8 @@ impl ProposerLoop {
                         anticipation.send_arrived(Instant::now());
                     }
                 }
-                // A branch that is switched off still makes its future, so the timer is made only when this is polled.
+                // `select!` evaluates the future of a disabled branch too, so create the timer only when this is
+                // polled.
                 () = async { sleep_until(wait_until.unwrap_or_else(Instant::now)).await }, if wait_until.is_some() => {}
             }
         }
@@ -215,20 +218,20 @@ impl ProposerLoop {
         self.proposals.close();
         drop(gathered);
         while self.proposals.recv().await.is_some() {}
-        // Their fate is known soon: leadership is over, or about to be.
+        // Entries in flight resolve soon, because leadership has ended or is about to.
         while under_way.next().await.is_some() {}
-        // Nobody else may know it yet: the group refuses proposals also while it still counts as led here.
+        // Signal the end: the group may refuse proposals while the shard still considers itself the leader.
         ended.cancel();
     }
 }
 
-/// What the next entry will hold, up to its limits.
+/// The proposals collected for the next entry, up to its limits.
 #[derive(Default)]
 struct Gathered {
     proposals: Vec<Proposal>,
     commands: usize,
     bytes: usize,
-    /// The first that does not fit any more.
+    /// The first proposal that did not fit; it starts the following entry.
     next: Option<Proposal>,
 }
 
@@ -241,7 +244,7 @@ impl Gathered {
         self.next.is_some() || self.commands >= MAX_BATCH_COMMANDS || self.bytes >= MAX_BATCH_BYTES
     }
 
-    /// Enough to begin another entry before the one under way has ended.
+    /// True if enough is collected to start a second entry while one is in flight.
     fn fills_an_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
@@ -269,7 +272,7 @@ impl Gathered {
     }
 }
 
-/// Hands one entry over to the group. Where it is refused everybody in it is told, and there is none.
+/// Submits one entry to the Raft group. If the group refuses it, fails all its proposals and returns `None`.
 async fn begin(
     group: &Group,
     term: LeaderTerm,
@@ -292,7 +295,7 @@ async fn begin(
     loop {
         match group.begin(payload.clone(), Some(term)).await {
             Ok(proposed) => return Some(Entry { proposed, waiting, begun, _passage: passage }),
-            // Tried again, never given up: what is queued behind it must not overtake it.
+            // Retry without limit, so that later commands cannot overtake this entry.
             Err(ProposeError::Overloaded) => tokio::time::sleep(OVERLOADED_PAUSE).await,
             Err(failure) => {
                 refuse(waiting, &failure);
@@ -302,17 +305,18 @@ async fn begin(
     }
 }
 
-/// An entry that is under way, and who waits for it.
+/// An entry in flight and the callers that wait for it.
 struct Entry {
     proposed: Proposed,
     waiting: Vec<Waiting>,
     begun: Instant,
-    /// Ends with the entry.
+    /// Tracing state; dropped when the entry completes.
     _passage: Passage,
 }
 
 impl Entry {
-    /// Waits for its outcome and answers everybody in it. Returns the time it took, or none if the leadership is over.
+    /// Waits for the entry's outcomes and answers all its callers. Returns its latency, or `None` if leadership has
+    /// ended.
     async fn end(self, instruments: &HostInstruments) -> Option<Duration> {
         match self.proposed.outcome().await {
             Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
@@ -323,7 +327,7 @@ impl Entry {
                     Some(took)
                 }
                 Err(_) => {
-                    error!("a reply of another kind came from the state machine");
+                    error!("the state machine returned a reply of an unexpected type");
                     refuse(self.waiting, &ProposeError::Unknown);
                     None
                 }
@@ -339,7 +343,7 @@ impl Entry {
 fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     let failure = match failure {
         ProposeError::NotLeader { .. } => Unproposed::NotLeader,
-        // An entry that was too much for the group is tried again before it is begun, never after.
+        // `Overloaded` is retried only before an entry is submitted, never afterwards.
         ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => Unproposed::Unknown,
     };
     for waiting in waiting {
@@ -347,17 +351,18 @@ fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     }
 }
 
-/// Entries of one shard that are under way at most. With two, the clients of one are answered while the other is on its
-/// way to the disks.
+/// Maximum number of a shard's entries in flight. With two, one entry's clients are answered while the other is being
+/// written to disk.
 const ENTRIES_UNDER_WAY: usize = 2;
-/// What makes a second one worth its price: a small one costs as many messages and syncs as a large one.
-/// Measured with sends of 128 bytes: 64 commands do 5% more a second than 128, 32 no more than 64.
+/// Minimum size of a second in-flight entry, because a small entry costs as many messages and syncs as a large one.
+/// Measured with sends of 128 bytes: a threshold of 64 commands gives 5% more throughput than 128, and 32 no more than
+/// 64.
 const SECOND_ENTRY_COMMANDS: usize = 64;
 const SECOND_ENTRY_BYTES: usize = 32 << 10;
-/// Before an entry that the group was too busy for is tried again.
+/// Delay before retrying an entry that the group refused as overloaded.
 const OVERLOADED_PAUSE: Duration = Duration::from_millis(5);
 
-/// Who waits for so many outcomes of an entry.
+/// A caller that waits for `count` outcomes of an entry.
 struct Waiting {
     count: usize,
     answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
@@ -371,7 +376,7 @@ fn answer(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
     }
 }
 
-/// A close bound on what commands add to an entry: their bodies and a little for the rest.
+/// Estimates the encoded size of commands: their payloads plus a fixed overhead each.
 fn bytes_of(commands: &[Command]) -> usize {
     const REST: usize = 128;
     commands.iter().map(|command| command.operation.payload_bytes() + REST).sum()

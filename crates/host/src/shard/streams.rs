@@ -1,4 +1,4 @@
-//! The session streams attached to one leadership, so that each can be told to end.
+//! Tracks the session streams attached to a shard's leader, so that each can be ended.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use conclave_types::{AttachmentNumber, RoomUid, SessionId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Why a stream is told to end.
+/// Reason why the host ends a session stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EndReason {
     /// A newer attachment of the session exists.
@@ -27,7 +27,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Adds a stream. An older one of the same session is ended; a newer one ends this one at once.
+    /// Adds a stream and ends any older stream of the same session. If a newer one exists, ends this stream at once.
     pub fn join(
         &self,
         session: SessionId,
@@ -50,8 +50,8 @@ impl Streams {
         ended
     }
 
-    /// Takes a stream out that ended by itself. If it was the session's newest, `left` runs before a newer one can join:
-    /// an older stream says nothing about where the session is now.
+    /// Removes a stream that ended by itself. Calls `left` only if it was the session's newest stream, and before a
+    /// newer one can join; the end of an older stream does not mean that the session left.
     pub fn leave(&self, session: SessionId, attachment: AttachmentNumber, left: impl FnOnce()) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment == attachment) {
@@ -60,7 +60,7 @@ impl Streams {
         }
     }
 
-    /// Ends a stream that is older than this attachment.
+    /// Ends the session's stream if it is older than `attachment`.
     pub fn supersede(&self, session: SessionId, attachment: AttachmentNumber) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment < attachment)

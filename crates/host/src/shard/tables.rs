@@ -6,7 +6,7 @@ use bytes::Bytes;
 use conclave_room::{Pairs, TableError, TableReads};
 use conclave_storage::{EngineError, EngineView, Family, KeyRange};
 
-/// The state family of an engine or of one of its snapshots, as the room crate reads it.
+/// Adapts the state column family of an engine, or of a snapshot, to the room crate's table interface.
 pub struct EngineTables<'a, V: EngineView + ?Sized>(pub &'a V);
 
 impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {

@@ -1,4 +1,4 @@
-//! A shard of one replica, on a real group over the memory engine.
+//! Tests a single-replica shard on a real Raft group over the memory engine.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::*;
 use crate::workers::Blocking;
 
-/// Longer than anything takes that works.
+/// Timeout that only a hanging test reaches.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Nobody;
@@ -64,7 +64,7 @@ async fn led_alone() -> Arc<Shard> {
     shard
 }
 
-/// Proposes something harmless until the result is as wanted.
+/// Proposes a harmless command repeatedly until `wanted` accepts the result.
 async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, Unproposed>) -> bool) {
     let proposing = async {
         loop {

@@ -1,4 +1,4 @@
-//! One leadership's time: the pure leader clock fed with this node's readings and its peers'.
+//! Provides a shard's time on its leader, by feeding local and peer clock readings into the leader clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::shard::leader_clock::{LeaderClock, MEDIAN_TOLERANCE, lower_median};
 
-/// The wall clocks of a shard's other voters, as last heard and carried forward to now.
+/// The wall clocks of a shard's other voters, extrapolated from their last reports.
 pub trait VoterClocks: Send + Sync {
     fn others(&self) -> Vec<Timestamp>;
 }
@@ -16,7 +16,7 @@ pub trait VoterClocks: Send + Sync {
 pub struct ShardTime {
     clock: Arc<dyn Clock>,
     voters: Box<dyn VoterClocks>,
-    /// When this leadership began.
+    /// The last applied timestamp at the time this replica became leader.
     applied: Timestamp,
     leader: Mutex<LeaderClock>,
 }
@@ -29,14 +29,14 @@ impl ShardTime {
         ShardTime { clock, voters, applied, leader: Mutex::new(leader) }
     }
 
-    /// This node's steady clock: cheaper to read than the time, and good for nothing but intervals.
+    /// Reads this node's monotonic clock, which is cheaper than shard time but only suitable for intervals.
     pub fn steady(&self) -> Duration {
         self.clock.monotonic()
     }
 
-    /// The stamp for an entry proposed now; also the present time of the shard.
+    /// Returns the shard's current time, which is also the timestamp for an entry proposed now.
     ///
-    /// Without a peer heard the median is the leader's own straight course, never the wall clock, which may jump.
+    /// If no peer clock is known, time follows the monotonic clock, never the wall clock, which may jump.
     pub fn stamp(&self) -> Timestamp {
         let others = self.voters.others();
         let monotonic = self.clock.monotonic();
@@ -49,7 +49,8 @@ impl ShardTime {
     }
 }
 
-/// How far this node's wall clock is from the voters' median, when that is further than a leader may start from it.
+/// Returns the distance of this node's wall clock from the voters' median, if it exceeds the tolerance for a new
+/// leader.
 pub fn skewed_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
     let wall = clock.wall();
     let median = lower_median(applied, wall, voters.others());
@@ -57,7 +58,7 @@ pub fn skewed_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks
     (distance > MEDIAN_TOLERANCE.as_millis() as u64).then_some(distance)
 }
 
-/// Time that tests move.
+/// A manually advanced clock for tests.
 #[cfg(test)]
 pub mod moved {
     use std::sync::atomic::{AtomicU64, Ordering};

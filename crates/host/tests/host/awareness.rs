@@ -1,4 +1,4 @@
-//! Awareness reaches everybody who has the document open, also those who open it later, and nobody else.
+//! Tests that awareness reaches exactly the clients that have the document open, including those that open it later.
 
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::event::Kind;
@@ -21,7 +21,7 @@ impl Caller {
         Ok(self.documents().send_awareness(self.request(request)).await?.into_inner().receiver_count)
     }
 
-    /// A session that has the document open: frame 1. What was shown already.
+    /// Starts a session that opens the document in frame 1. Also returns the awareness that it received initially.
     async fn viewing(&self, cluster: &Cluster, participant: &str) -> (Stream, Vec<String>) {
         let mut session = self.claiming(cluster.claims(participant)).begin("lab").await.unwrap();
         let subscribe = v1::Subscribe { resource: NOTES.into(), ..Default::default() };
@@ -105,7 +105,7 @@ async fn awareness_over_its_limit_or_of_no_document_is_refused() {
 
 #[tokio::test]
 async fn what_a_slow_viewer_misses_is_counted_and_the_newest_comes_again() {
-    // More than the ring of a channel and all buffers on the way hold.
+    // More than the channel's ring buffer and all transport buffers can hold.
     const SENT: u64 = 4_000;
     const PAYLOAD_BYTES: usize = 4 << 10;
     let cluster = Cluster::start(ONE_HOST).await;

@@ -1,4 +1,4 @@
-//! A replica that breaks an invariant stops serving its shard and says so; the others go on.
+//! Tests that a replica that finds a broken invariant stops and reports why, while the other replicas continue.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use crate::cluster::{Cluster, PATIENCE, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const LEASE: Duration = Duration::from_secs(30);
-/// Where a key says what of its room it is: behind group, class, slot and room.
+/// Offset of the record type in a key, after the group, class, slot and room.
 const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
-/// Waits until a host's replica has items, and makes the record of their pack one that nobody understands. What a replica
-/// keeps decoded would not show it: packs are looked for in the store when something is delivered.
+/// Waits until a host's replica stores items, then corrupts the pack records that hold them. Packs are read from the
+/// store on delivery, whereas cached records would hide the corruption.
 async fn break_packs(cluster: &Cluster, host: usize, group: GroupId) {
     let [high, low] = group.0.to_be_bytes();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };
@@ -38,7 +38,7 @@ async fn break_packs(cluster: &Cluster, host: usize, group: GroupId) {
     engine.write(batch).expect("a memory engine");
 }
 
-/// Waits until the host says why its replica of the only shard has stopped.
+/// Waits until the host reports that its replica of the only shard has stopped, and returns the reason.
 async fn stopped_reason(cluster: &Cluster, host: usize) -> String {
     let looks = async {
         loop {
@@ -85,7 +85,7 @@ async fn a_broken_leader_is_succeeded() {
     let (_, sent) = cluster.at_any_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["after"])).await).await;
     sent.expect("another leads");
     let (caller, queue) = cluster.at_any_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
-    // Whether what was not answered took effect is unknown to its sender; nothing else may differ.
+    // The unanswered receive may or may not have leased an item; everything else must be unchanged.
     let queue = queue.expect("a read");
     assert!(queue.size == 2 && queue.leased_count <= 1, "{queue:?}");
     drop(caller);

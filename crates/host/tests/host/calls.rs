@@ -1,4 +1,4 @@
-//! Speaks to one host: unary calls and session streams, each with signed claims.
+//! Test client for one host: unary calls and session streams, each with signed claims.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use tonic::{CancellationHandle, Request, Status, Streaming};
 
 use crate::cluster::{PATIENCE, TestClock};
 
-/// Frames that a test may send without waiting for the host.
+/// Number of frames that a test may send without waiting for the host.
 const OUTBOUND: usize = 4_096;
 
 #[derive(Clone)]
@@ -33,23 +33,23 @@ pub struct Caller {
     channel: Channel,
     secret: [u8; 32],
     claims: Claims,
-    /// The gateway's clock is right, whatever the hosts' show.
+    /// Clock for signing claims. It uses the true time, even if the hosts' clocks are skewed.
     clock: Arc<TestClock>,
 }
 
 impl Caller {
-    /// Connects at the first call, and again when the host was gone.
+    /// Creates a caller that connects on its first call and reconnects after the host was down.
     pub fn connect(address: &str, secret: [u8; 32], claims: Claims, clock: Arc<TestClock>) -> Caller {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("a host's address");
         Caller { channel: endpoint.tcp_nodelay(true).connect_lazy(), secret, claims, clock }
     }
 
-    /// The same connection, with other claims.
+    /// Returns a caller on the same connection with other claims.
     pub fn claiming(&self, claims: Claims) -> Caller {
         Caller { claims, ..self.clone() }
     }
 
-    /// The same participant, through a gateway that has another secret.
+    /// Returns a caller that signs the same claims with another secret.
     pub fn with_secret(&self, secret: [u8; 32]) -> Caller {
         Caller { secret, ..self.clone() }
     }
@@ -131,7 +131,7 @@ impl Caller {
         self.open(Hello { room: format!("rooms/{room}"), ..Default::default() }).await
     }
 
-    /// Takes a session up again, saying that frames up to `sent` were sent.
+    /// Resumes a session, stating that frames up to `sent` were sent.
     pub async fn resume(&self, room: &str, token: &Bytes, sent: u64) -> Result<Stream, Status> {
         self.open(Hello {
             room: format!("rooms/{room}"),
@@ -179,7 +179,7 @@ impl Stream {
         &self.welcome.resume_token
     }
 
-    /// Sends a frame; on a stream that has ended it goes nowhere.
+    /// Sends a frame. The frame is silently dropped if the stream has ended.
     pub fn ask(&self, sequence: u64, body: Asked) {
         self.ask_acknowledging(sequence, 0, body);
     }
@@ -193,25 +193,25 @@ impl Stream {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
 
-    /// An acknowledgement that comes alone.
+    /// Sends a frame that contains only an acknowledgement.
     pub fn acknowledge(&self, acknowledged: u64) {
         let _ = self.frames.try_send(v1::ClientFrame { acknowledged, ..Default::default() });
     }
 
-    /// The next frame, or the status that the stream ended with.
+    /// Returns the next frame, or the status with which the stream ended.
     pub async fn next(&mut self) -> Result<v1::ServerFrame, Status> {
         let next = timeout(PATIENCE, self.replies.message()).await.expect("the host is silent");
         next.and_then(|frame| frame.ok_or_else(|| Status::ok("the stream is closed")))
     }
 
-    /// The reply to a frame, which must be the next.
+    /// Returns the next frame's body, asserting that it replies to `sequence`.
     pub async fn reply(&mut self, sequence: u64) -> Body {
         let frame = self.next().await.expect("the stream goes on");
         assert_eq!(frame.reply_to, sequence, "answered out of order: {frame:?}");
         frame.body.expect("a reply has a body")
     }
 
-    /// The outcome of a send: where its first item stands.
+    /// Returns the response to a send, which includes the number of its first item.
     pub async fn sent(&mut self, sequence: u64) -> v1::SendItemsResponse {
         match self.reply(sequence).await {
             Body::SendItems(response) => response,
@@ -233,7 +233,7 @@ impl Stream {
         }
     }
 
-    /// Why the stream ended; frames that were answered before are passed over.
+    /// Skips the remaining frames and returns the reason why the stream ended.
     pub async fn end(&mut self) -> ErrorReason {
         loop {
             if let Err(status) = self.next().await {
@@ -242,8 +242,8 @@ impl Stream {
         }
     }
 
-    /// Returns once every frame before this one is under way: the host looks at what it runs between a read's answer
-    /// and the frame after it.
+    /// Waits until the host has started all earlier frames. Sends a read and then a ping, because the host polls its
+    /// pending work between the two.
     pub async fn settle(&mut self, sequence: u64, queue: &str) {
         self.ask(sequence, get_queue(queue));
         assert!(matches!(self.reply(sequence).await, Body::GetQueue(_)));
@@ -251,21 +251,21 @@ impl Stream {
         assert!(matches!(self.reply(0).await, Body::Pong(_)));
     }
 
-    /// Leaves without a word.
+    /// Drops the stream without sending anything.
     pub fn leave(self) {}
 
-    /// Is cut off, as by a lost connection: no more replies are read, and that no more frames come is never said as long
-    /// as what is returned is kept.
+    /// Simulates a lost connection: stops reading replies, and keeps the request stream open while the returned value
+    /// lives.
     pub fn cut(self) -> impl Send + 'static {
         self.frames
     }
 
-    /// Breaks the stream off.
+    /// Cancels the stream.
     pub fn reset(self) {
         self.cancel.cancel();
     }
 
-    /// Says that no more frames come; replies still do.
+    /// Closes the request stream and returns the reply stream.
     pub fn close(self) -> Streaming<v1::ServerFrame> {
         self.replies
     }
@@ -293,7 +293,7 @@ pub fn send(queue: &str, body: &str) -> Asked {
     Asked::SendItems(items(queue, &[body]))
 }
 
-/// A send of so many bytes, for windows.
+/// Builds a send of `count` items of `item_bytes` each, for flow-control tests.
 pub fn send_bytes(queue: &str, item_bytes: usize, count: usize) -> Asked {
     let item = v1::NewItem { body: vec![b'x'; item_bytes].into(), ..Default::default() };
     Asked::SendItems(v1::SendItemsRequest { parent: queue.into(), items: vec![item; count], ..Default::default() })
@@ -321,7 +321,7 @@ pub fn id(delivery: &v1::Delivery) -> v1::DeliveryId {
     delivery.id.expect("a delivery has an id")
 }
 
-/// (item, attempt) of each delivery.
+/// Returns the item number and attempt of each delivery.
 pub fn ids(deliveries: &[v1::Delivery]) -> Vec<(u64, u32)> {
     deliveries.iter().map(|delivery| (id(delivery).item, id(delivery).attempt)).collect()
 }

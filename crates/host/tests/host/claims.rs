@@ -1,4 +1,4 @@
-//! A host trusts a gateway's signature, and nothing else.
+//! Tests that a host trusts only claims signed by a gateway.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Hosts of a test cluster. Each has a runtime of its own, so that killing it stops everything it was doing.
+//! Runs the hosts of a test cluster. Each has its own runtime, so that killing a host stops all its tasks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,16 +23,16 @@ use tonic::{Code, Status};
 
 use crate::calls::Caller;
 
-/// Longest any test waits for a condition.
+/// Maximum time that a test waits for a condition.
 pub const PATIENCE: Duration = Duration::from_secs(20);
-/// Before a call is tried again, if no leader announces itself earlier.
+/// Delay before a call is retried, unless a new leader is announced earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Between two looks at what nobody is told of.
+/// Polling interval for conditions that send no notification.
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
-/// What every wall clock shows when its cluster is made.
+/// Wall clock time at which every test cluster starts.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// A clock that runs with the real one and can be moved.
+/// A clock that follows real time and that a test can advance or skew.
 pub struct TestClock {
     began: Instant,
     passed_ms: AtomicU64,
@@ -44,17 +44,17 @@ impl TestClock {
         Arc::new(TestClock { began: Instant::now(), passed_ms: 0.into(), jumped_ms: 0.into() })
     }
 
-    /// Time passes, at once.
+    /// Advances both the wall clock and the monotonic clock instantly.
     pub fn advance(&self, by: Duration) {
         self.passed_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
-    /// The wall clock alone is set forward, and is wrong from then on.
+    /// Sets only the wall clock forward, so that it is wrong from then on.
     pub fn jump(&self, by: Duration) {
         self.jumped_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
-    /// What the wall clock would show if it had never jumped.
+    /// Returns the true time: the wall clock without its jumps.
     pub fn right(&self) -> Timestamp {
         Timestamp(EPOCH_MS).plus_ms(self.monotonic().as_millis() as u64)
     }
@@ -70,20 +70,20 @@ impl Clock for TestClock {
     }
 }
 
-/// What a cluster is born with.
+/// Initial configuration of a test cluster.
 pub struct Founding {
     pub hosts: usize,
     pub shards: u16,
     pub replication: usize,
-    /// How far each host's wall clock is ahead from the start; the rest is right.
+    /// Initial forward skew of each host's wall clock. Hosts without an entry have none.
     pub ahead: Vec<Duration>,
-    /// How long a document is edited before it becomes a version by itself.
+    /// Time from a document's first edit to its automatic version.
     pub version_interval: Option<Duration>,
 }
 
 pub const ONE_HOST: Founding =
     Founding { hosts: 1, shards: 2, replication: 1, ahead: Vec::new(), version_interval: None };
-/// One shard, so that one host leads all there is.
+/// Three hosts with a single shard, so that one host leads all rooms.
 pub const THREE_HOSTS: Founding =
     Founding { hosts: 3, shards: 1, replication: 3, ahead: Vec::new(), version_interval: None };
 
@@ -91,7 +91,7 @@ fn cluster_token() -> ClusterToken {
     "the token of the host tests".parse().expect("a valid token")
 }
 
-/// What survives a host's death.
+/// The state of a host that survives when it is killed.
 struct Seed {
     address: String,
     hosts: Vec<String>,
@@ -100,7 +100,7 @@ struct Seed {
     engine: Arc<MemoryEngine>,
     clock: Arc<TestClock>,
     version_interval: Option<Duration>,
-    /// Bound from the start, because hosts know each other's addresses before any of them serves.
+    /// Listener that is bound up front, because hosts need each other's addresses before they start.
     listener: Option<std::net::TcpListener>,
 }
 
@@ -120,12 +120,12 @@ impl Drop for Running {
 pub struct Cluster {
     seeds: Vec<Seed>,
     running: Vec<Option<Running>>,
-    /// What a gateway would know.
+    /// Tracks the cluster's table and leaders, as a gateway does.
     client: TableClient,
 }
 
 impl Cluster {
-    /// A cluster whose shards all serve.
+    /// Starts a cluster and waits until all shards are active.
     pub async fn start(founding: Founding) -> Cluster {
         let mut cluster = Cluster::unborn(founding);
         for host in 0..cluster.seeds.len() {
@@ -137,7 +137,7 @@ impl Cluster {
         cluster
     }
 
-    /// Hosts that know of each other and do not run.
+    /// Configures a cluster's hosts without starting them.
     pub fn unborn(founding: Founding) -> Cluster {
         let bind = |_| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -175,13 +175,13 @@ impl Cluster {
         self.running[host] = Some(self.seeds[host].start().await);
     }
 
-    /// Waits until this host knows that every shard serves.
+    /// Waits until this host's table shows every shard as active.
     pub async fn active(&self, host: usize) -> Arc<ClusterTable> {
         let table = self.running[host].as_ref().expect("a running host").host.table();
         table_where(table, |table| table.shards.iter().all(|shard| shard.state == ShardState::Active)).await
     }
 
-    /// Kills a host as a power cut does: what it had not synced is gone.
+    /// Kills a host like a power failure: unsynced writes are lost.
     pub async fn kill(&mut self, host: usize) {
         let mut running = self.running[host].take().expect("a running host");
         let runtime = running.runtime.take().expect("a runtime");
@@ -190,7 +190,7 @@ impl Cluster {
         self.seeds[host].engine.crash();
     }
 
-    /// Kills a host and takes its store away: it will come back with an empty one of the next number.
+    /// Kills a host and discards its store. The host restarts with an empty store that has the next store number.
     pub async fn lose_store(&mut self, host: usize) {
         self.kill(host).await;
         let seed = &mut self.seeds[host];
@@ -200,18 +200,18 @@ impl Cluster {
         seed.engine = Arc::new(MemoryEngine::new());
     }
 
-    /// What this host says of itself.
+    /// Fetches a host's status from its admin service.
     pub async fn status(&self, host: usize) -> GetHostStatusResponse {
         let client = MetaClient::new(cluster_token());
         client.host_status(&self.seeds[host].address).await.expect("the host answers")
     }
 
-    /// What this host knows of the table.
+    /// Returns a host's copy of the cluster's table.
     pub fn table_of(&self, host: usize) -> Option<Arc<ClusterTable>> {
         self.running[host].as_ref().expect("a running host").host.table().borrow().clone()
     }
 
-    /// Hands this host's leaderships over, as before a planned stop.
+    /// Transfers a host's leaderships to other hosts, as before a planned stop.
     pub async fn drain(&self, host: usize) {
         self.running[host].as_ref().expect("a running host").host.drain().await;
     }
@@ -224,7 +224,7 @@ impl Cluster {
         self.seeds[host].clock.clone()
     }
 
-    /// What this host has stored, synced or not.
+    /// Returns a host's storage engine, including unsynced writes.
     pub fn engine(&self, host: usize) -> &MemoryEngine {
         &self.seeds[host].engine
     }
@@ -243,7 +243,7 @@ impl Cluster {
         conclave_placement::shard_of(slot, self.seeds[0].founding.shard_count)
     }
 
-    /// The newest hint about a room's leader whose term is above `term`.
+    /// Waits for a hint that names a leader of the room's shard in a term above `term`.
     async fn leader_after(&self, room: &str, term: u64) -> LeaderHint {
         let shard = self.shard_of(room);
         let mut leaders = self.client.leaders();
@@ -256,20 +256,20 @@ impl Cluster {
         self.seeds.iter().position(|seed| seed.address == address).expect("a host of this cluster")
     }
 
-    /// The host that leads a room's shard, and in which term.
+    /// Returns the host that leads a room's shard, and its term.
     pub async fn leader(&self, room: &str) -> (usize, u64) {
         let hint = self.leader_after(room, 0).await;
         (self.index_of(&hint.address), hint.term)
     }
 
-    /// The host that leads after this term.
+    /// Waits for a leader in a term above `term`, and returns its host and term.
     pub async fn next_leader(&self, room: &str, term: u64) -> (usize, u64) {
         let hint = self.leader_after(room, term).await;
         (self.index_of(&hint.address), hint.term)
     }
 
-    /// Tries a call at whoever leads until it gets an answer other than "not here" or "not now", as a gateway does.
-    /// Returns the answer with the caller that got it.
+    /// Retries a call on the current leader until the result is not UNAVAILABLE, as a gateway does. Returns the result
+    /// and the caller that got it.
     pub async fn at_any_leader<T>(
         &self,
         room: &str,
@@ -285,21 +285,21 @@ impl Cluster {
                     Err(status) if status.code() == Code::Unavailable => {}
                     answer => return (caller, answer),
                 }
-                // The same leader may only need a moment more.
+                // Retry after a pause even without a leader change: the same leader may not be ready yet.
                 let _ = timeout(RETRY_PAUSE, leaders.changed()).await;
             }
         };
         timeout(PATIENCE, tries).await.expect("no leader serves")
     }
 
-    /// Makes a room if there is none: the host that leads it, its term, and a caller there.
+    /// Creates a room if it is missing. Returns the host that leads it, the term, and a caller connected to that host.
     pub async fn with_room(&self, room: &str, participant: &str) -> (usize, u64, Caller) {
         let (caller, _) = self.at_any_leader(room, participant, async |caller| caller.create_room(room).await).await;
         let (leader, term) = self.leader(room).await;
         (leader, term, caller)
     }
 
-    /// Claims of a participant who may do everything.
+    /// Returns claims with all permissions for a participant.
     pub fn claims(&self, participant: &str) -> Claims {
         Claims {
             project: self.seeds[0].founding.project.clone(),
@@ -311,7 +311,7 @@ impl Cluster {
         }
     }
 
-    /// Speaks to one host as a gateway, for a participant who may do everything.
+    /// Returns a caller that acts as a gateway to one host, for a participant with all permissions.
     pub async fn caller(&self, host: usize, participant: &str) -> Caller {
         let table = table_where(self.table(), |_| true).await;
         let secret = table.secret.bytes().try_into().expect("32 bytes");
@@ -319,14 +319,14 @@ impl Cluster {
         Caller::connect(&seed.address, secret, self.claims(participant), seed.clock.clone())
     }
 
-    /// Speaks to the host that leads a room's shard.
+    /// Returns a caller connected to the host that leads a room's shard.
     pub async fn at_leader(&self, room: &str, participant: &str) -> Caller {
         let (leader, _) = self.leader(room).await;
         self.caller(leader, participant).await
     }
 }
 
-/// Looks until it holds; for what nobody is told of.
+/// Polls until `holds` returns true; for conditions that send no notification.
 pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let looks = async {
         while !holds() {

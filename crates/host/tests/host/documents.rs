@@ -1,4 +1,4 @@
-//! Documents: what is pushed is durable and reaches whoever opens them, and nothing else gets in.
+//! Tests that pushed document updates are durable and reach every reader, and that invalid ones are refused.
 
 mod changes;
 mod compaction;
@@ -29,7 +29,7 @@ fn push_request(document: &str, update: impl Into<Bytes>) -> v1::PushUpdateReque
 }
 
 impl Caller {
-    /// The room's revision with the update.
+    /// Pushes an update and returns the room's revision after it.
     async fn push(&self, document: &str, update: impl Into<Bytes>) -> Result<u64, Status> {
         let request = self.request(push_request(document, update));
         Ok(self.documents().push_update(request).await?.into_inner().revision)
@@ -40,7 +40,7 @@ impl Caller {
         Ok(Opened { stream, parts: BytesMut::new(), most_parts: 0, states: 0, updates: 0 })
     }
 
-    /// Brings a replica up to what the host has.
+    /// Syncs a client-side Yjs replica with the host's document.
     async fn bring_up(&self, document: &str, replica: &mut Replica) -> v1::Live {
         let request = v1::OpenDocumentRequest {
             name: document.into(),
@@ -50,7 +50,7 @@ impl Caller {
         self.open_document(request).await.unwrap().until_live(replica).await
     }
 
-    /// A new replica of all that the host has.
+    /// Reads the whole document into a new client-side Yjs replica.
     async fn read_document(&self, document: &str) -> Replica {
         let mut replica = replica(u32::MAX.into());
         self.bring_up(document, &mut replica).await;
@@ -112,7 +112,7 @@ impl Opened {
         }
     }
 
-    /// Follows until the replica shows this.
+    /// Applies streamed updates until the replica's text equals `text`.
     async fn until_text(&mut self, replica: &mut Replica, text: &str) {
         while replica.text(TEXT) != text {
             let Body::EventBatch(batch) = self.next().await.unwrap() else { continue };
@@ -143,7 +143,7 @@ fn clocks(state_vector: &[u8]) -> Clocks {
     conclave_document::decode_state_vector(state_vector).expect("the host's vector")
 }
 
-/// A cluster of one host, and somebody in its room.
+/// Starts a single-host cluster with one room, and returns a caller for it.
 async fn lab() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
@@ -159,7 +159,7 @@ async fn two_clients_that_edit_at_once_converge() {
     ada.bring_up(NOTES, &mut two).await;
     ada.push(NOTES, one.insert(TEXT, 7, "one").unwrap()).await.unwrap();
 
-    // The second works on without its connection, and brings its part as one update when it is back.
+    // The second client edits offline and pushes its edits as one update when it reconnects.
     for (at, text) in [(7, "t"), (8, "w"), (9, "o")] {
         two.insert(TEXT, at, text).unwrap();
     }
@@ -239,7 +239,7 @@ async fn documents_are_listed_by_path_renamed_and_deleted() {
     assert_eq!(refusal(ada.delete_document(&name("c")).await), ErrorReason::DocumentNotFound);
     assert_eq!(ada.list_paths(0, "").await.0, ["a/b", "z"]);
 
-    // What is made at the path now is another document.
+    // A document created at this path now is a different document.
     ada.push(&name("a"), replica(1).insert(TEXT, 0, "new").unwrap()).await.unwrap();
     assert_eq!(ada.read_document(&name("a")).await.text(TEXT), "new");
 }

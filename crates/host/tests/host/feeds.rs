@@ -1,4 +1,5 @@
-//! What happens in a room reaches those who follow it: all of it, in order, and before they are told that it happened.
+//! Tests that subscribers receive all events of a room, in order, and before any reply with the same or a later
+//! revision.
 
 mod documents;
 mod order;
@@ -32,7 +33,7 @@ fn post(body: impl Into<Bytes>) -> Asked {
 }
 
 impl Stream {
-    /// Posts so many messages, waiting for replies as a window requires, and returns their revisions.
+    /// Posts one message per sequence number, staying within the flow-control window, and returns their revisions.
     async fn post_many(&mut self, sequences: std::ops::RangeInclusive<u64>, body_bytes: usize) -> Vec<u64> {
         const WINDOW: u64 = 256;
         let body = Bytes::from(vec![b'm'; body_bytes]);
@@ -57,7 +58,7 @@ impl Stream {
         }
     }
 
-    /// Subscribes and reads until the subscription is live; returns what came before.
+    /// Subscribes and reads until the subscription is live. Returns the events received before that.
     async fn follow(&mut self, sequence: u64, subscription: u64, resource: &str, after: u64) -> Vec<v1::Event> {
         self.ask_of(sequence, subscription, subscribe(resource, after));
         let frame = self.next().await.expect("the stream goes on");
@@ -82,7 +83,7 @@ impl Stream {
         }
     }
 
-    /// Reads events of a subscription until one of this revision.
+    /// Reads a subscription's events until one has reached `revision`.
     async fn events_until(&mut self, subscription: u64, revision: u64) -> Vec<v1::Event> {
         let mut events = Vec::<v1::Event>::new();
         while events.last().is_none_or(|event| event.revision < revision) {
@@ -96,7 +97,7 @@ impl Stream {
         events
     }
 
-    /// Why a subscription ended, which must be told next.
+    /// Asserts that the next frame ends the subscription, and returns the reason.
     async fn ended(&mut self, subscription: u64) -> ErrorReason {
         let frame = self.next().await.expect("the stream goes on");
         assert_eq!((frame.reply_to, frame.subscription), (0, subscription), "{frame:?}");

@@ -1,4 +1,4 @@
-//! Three hosts: what a session keeps when its shard's leader changes.
+//! Tests, on three hosts, that sessions survive a change of their shard's leader.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 
-/// Takes a session up at whoever leads.
+/// Resumes a session on the current leader.
 async fn resume_anywhere(cluster: &Cluster, session: &Stream, sent: u64) -> (Caller, Stream) {
     let resumed = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), sent).await);
     let (ada, stream) = resumed.await;
@@ -117,14 +117,14 @@ async fn a_leader_that_comes_back_follows_and_has_missed_nothing() {
     again.ask(2, send(JOBS, "meanwhile"));
     again.sent(2).await;
 
-    // With the other follower gone, nothing is committed without the one that came back.
+    // With the other follower killed, every commit needs the restarted host.
     cluster.start_host(first).await;
     let third = 3 - first - second;
     cluster.kill(third).await;
     let (_, mut last) = resume_anywhere(&cluster, &again, 2).await;
     last.ask(3, send(JOBS, "after"));
     assert_eq!(last.sent(3).await.first_item, 3);
-    // And it is the one that serves when the leader goes too.
+    // The restarted host also serves when the leader is killed too.
     cluster.start_host(third).await;
     let (present, present_term) = cluster.leader("lab").await;
     assert!(present_term >= second_term);

@@ -1,7 +1,7 @@
-//! The host's contract with gateways, on real hosts: Raft groups on memory engines, gRPC over loopback.
+//! Tests the host's contract with gateways on real hosts: Raft groups on memory engines, gRPC over loopback.
 //!
-//! The tests stand where a gateway stands: they find the leader by the hosts' hints, sign claims with the cluster's
-//! secret and speak the public services. [`cluster`] starts, kills and drains hosts, [`calls`] speaks to them.
+//! The tests act as a gateway: they find the leader from the hosts' hints, sign claims with the cluster's secret and
+//! call the public services. [`cluster`] starts, kills and drains hosts; [`calls`] is the client.
 
 mod awareness;
 mod broken;

@@ -1,4 +1,4 @@
-//! Messages on both lanes: who gets them, which lane they say, and what is refused.
+//! Tests durable and ephemeral messages: their recipients, the lane that they report, and refusals.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ fn post_request(body: impl Into<Bytes>) -> v1::PostMessageRequest {
     v1::PostMessageRequest { parent: LAB.into(), message: message(body), ..Default::default() }
 }
 
-/// A session that is attached and listens: frames 1 and 2.
+/// Starts a session that attaches a participant (frame 1) and subscribes to ephemeral messages (frame 2).
 async fn listening(caller: &Caller, cluster: &Cluster, participant: &str) -> Stream {
     let mut session = caller.claiming(cluster.claims(participant)).begin("lab").await.unwrap();
     session.ask(1, attach(""));
@@ -47,10 +47,10 @@ async fn listening(caller: &Caller, cluster: &Cluster, participant: &str) -> Str
     session
 }
 
-/// Who sent it, what, and to whom.
+/// A received message: sender, body and recipients.
 type Heard = (String, String, Vec<String>);
 
-/// A message that came on the ephemeral lane and says so.
+/// Decodes an event, asserting that it is an ephemeral message.
 fn heard(event: v1::Event) -> Heard {
     let Some(Kind::Message(message)) = event.kind else { panic!("{event:?}") };
     assert_eq!((event.revision, message.lane()), (0, Lane::Ephemeral));
@@ -63,7 +63,7 @@ impl Stream {
         heard
     }
 
-    /// So many messages, in however many frames they come.
+    /// Reads `COUNT` messages, across any number of frames.
     async fn heard_all<const COUNT: usize>(&mut self) -> [Heard; COUNT] {
         let mut all = Vec::new();
         while all.len() < COUNT {
@@ -111,7 +111,7 @@ impl Ear {
         next.expect("the stream goes on").expect("the stream goes on").body.expect("an element")
     }
 
-    /// The bodies of so many messages, in however many elements they come.
+    /// Reads the bodies of `count` messages, across any number of elements.
     async fn bodies(&mut self, count: usize) -> Vec<String> {
         let mut bodies = Vec::new();
         while bodies.len() < count {
@@ -153,7 +153,7 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 
     ada.ask(6, Asked::SendEphemeral(ephemeral(&["dan"], "to nobody")));
     assert_eq!(ada.refused(6).await, ErrorReason::ParticipantNotFound);
-    // What comes next is what another says: of her own nothing came.
+    // Ada's next message is from another sender, which shows that her own were not echoed.
     bob.ask(3, Asked::SendEphemeral(ephemeral(&["ada"], "hello")));
     assert_eq!(bob.handed_over(3).await.receiver_count, 1);
     assert_eq!(ada.heard().await, ("bob".into(), "hello".into(), vec!["ada".into()]));
@@ -256,7 +256,7 @@ async fn every_method_needs_its_scope() {
     };
     let nothing = with(MessagingRights::default());
     let missing = ErrorReason::ScopeMissing;
-    // Anybody in the room may be there.
+    // Attaching a participant needs no scope beyond access to the room.
     let attached = nothing.attach(attach_request("")).await.unwrap();
     assert_eq!(refusal(nothing.put(post_request("x")).await), missing);
     assert_eq!(refusal(nothing.say(ephemeral(&[], "x")).await), missing);

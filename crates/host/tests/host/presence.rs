@@ -1,4 +1,4 @@
-//! Who is attached to a room: told to watchers, true within a lease, and never on disk.
+//! Tests presence: changes reach watchers, participants expire with their lease, and nothing is stored on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, ONE_HOST, PATIENCE, THREE_HOSTS};
 
 const LAB: &str = "rooms/lab";
 const LEASE: Duration = Duration::from_secs(60);
-/// More than renewals may be apart without being counted.
+/// The granularity of lease renewals, by which a lease may run longer than requested.
 const MOMENT: Duration = Duration::from_millis(100);
 
 pub fn attach_request(participant: &str) -> v1::AttachParticipantRequest {
@@ -78,7 +78,8 @@ impl Caller {
         listed.expect("a list").into_inner().participants.iter().map(short).collect()
     }
 
-    /// Watches until exactly these are there: who attached a moment ago is told of instead of shown.
+    /// Starts a watcher and reads until it has seen exactly the `present` participants. A recent attach arrives as a
+    /// change rather than in the snapshot.
     async fn watch(&self, present: &[&str]) -> Watcher {
         let request = v1::WatchParticipantsRequest { parent: LAB.into() };
         let stream = self.participants().watch_participants(self.request(request)).await.expect("a stream");
@@ -102,9 +103,9 @@ impl Caller {
 
 struct Watcher {
     stream: Streaming<v1::WatchParticipantsResponse>,
-    /// Told and not looked at yet; the newest first.
+    /// Changes received but not yet consumed, newest first.
     changes: Vec<v1::ParticipantChange>,
-    /// The uids of whom it was shown: those may be told of once more.
+    /// Uids in the snapshot, for which a duplicate `Attached` event may arrive.
     known: BTreeSet<String>,
 }
 
@@ -167,7 +168,7 @@ async fn watchers_get_a_snapshot_and_then_the_differences() {
     assert_eq!(watcher.told().await, (Change::Detached, "eve".into()));
     assert_eq!(refusal(eve.detach(&attached).await), ErrorReason::ParticipantNotFound);
 
-    // The orderly end of a session.
+    // The session ends cleanly.
     let mut rest = session.close();
     assert_eq!(rest.message().await.unwrap(), None);
     assert_eq!(watcher.told().await, (Change::Detached, "ada#desk".into()));
@@ -176,7 +177,7 @@ async fn watchers_get_a_snapshot_and_then_the_differences() {
 
 #[tokio::test]
 async fn a_client_whose_stream_breaks_disappears_when_its_lease_ends_and_not_before() {
-    // Nothing is heard of it any more; or its gateway says that it was cut off.
+    // Two cases: the client goes silent, or its gateway resets the stream.
     disappears_with_its_lease(|session| Box::new(session.cut())).await;
     disappears_with_its_lease(|session| {
         session.reset();
@@ -194,7 +195,7 @@ async fn disappears_with_its_lease(cut: fn(Stream) -> Box<dyn Send>) {
     session.attached(1).await;
     let mut watcher = bob.watch(&["ada"]).await;
 
-    // Every frame is a sign of life.
+    // Every frame renews the lease.
     for _ in 0..3 {
         cluster.clock(host).advance(LEASE / 2);
         session.pong().await;
@@ -228,7 +229,7 @@ async fn a_held_name_is_refused_until_it_is_taken_over() {
     assert_ne!(after.uid, before.uid);
     assert_eq!(watcher.told().await, (Change::Detached, "ada".into()));
     assert_eq!(watcher.told().await, (Change::Attached, "ada".into()));
-    // Whoever lost the name takes nothing with it.
+    // Ending the session that lost the name does not remove the new participant.
     let mut rest = crashed.close();
     assert_eq!(rest.message().await.unwrap(), None);
     assert_eq!(ada.present().await, ["ada"]);
@@ -285,7 +286,7 @@ async fn a_new_leader_knows_nobody_and_sessions_attach_again_by_themselves() {
     let (ada, stream) = resumed;
     let mut stream = stream.unwrap();
     assert!(ada.present().await.is_empty());
-    // As a gateway does: nothing is answered.
+    // Re-attach as a gateway does, with an unnumbered frame that gets no reply.
     stream.ask(0, attach(""));
     stream.pong().await;
     assert_eq!(ada.present().await, ["ada"]);

@@ -1,4 +1,4 @@
-//! What queues do beside handing out items: take them back, bury them, hold to limits, and feed consumers.
+//! Tests queue features beyond send and receive: nacks, dead letters, limits and delivery streams.
 
 mod coming_back;
 mod consumer_crashes;
@@ -24,7 +24,7 @@ use crate::calls::{AckResult, Caller, id, receive_request};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
-/// Where dead letters of [`JOBS`] go.
+/// The dead-letter queue of [`JOBS`].
 const DEAD: &str = "rooms/lab/queues/jobs.dead";
 const OTHER: &str = "rooms/lab/queues/other";
 const NO_WAIT: Duration = Duration::ZERO;
@@ -33,7 +33,7 @@ const SHORT_LEASE: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_secs(30);
 const LONG_LEASE: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// A cluster with a room in which [`JOBS`] was made so.
+/// Starts a cluster with a room in which [`JOBS`] has these settings.
 async fn with_queue(settings: v1::QueueSettings) -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
@@ -62,7 +62,7 @@ fn up_to(queue: &str, max_items: u32) -> v1::ReceiveItemsRequest {
     v1::ReceiveItemsRequest { max_items, ..receive_request(queue, NO_WAIT, LONG_LEASE) }
 }
 
-/// A receive under the name of a consumer.
+/// Sets the consumer name of a receive request.
 fn by(consumer: &str, request: v1::ReceiveItemsRequest) -> v1::ReceiveItemsRequest {
     v1::ReceiveItemsRequest { consumer: consumer.into(), ..request }
 }
@@ -151,12 +151,12 @@ impl Caller {
         Ok(self.queues().list_items(self.request(request)).await?.into_inner())
     }
 
-    /// Consumes, and reads what the consumer held before.
+    /// Opens a delivery stream and reads the deliveries that the consumer already held.
     async fn consume(&self, request: v1::ConsumeItemsRequest) -> Result<Consuming, Status> {
         Consuming::begin(self.queues().consume_items(self.request(request)).await?.into_inner()).await
     }
 
-    /// Makes the request of a session's frame by its unary method.
+    /// Sends the request in a session frame as a unary call instead.
     async fn unary(&self, asked: Asked) -> Result<(), Status> {
         let mut queues = self.queues();
         match asked {
@@ -179,10 +179,10 @@ impl Caller {
     }
 }
 
-/// A stream of deliveries that has come to what is new.
+/// A delivery stream that has reached its `Live` marker.
 struct Consuming {
     stream: Streaming<v1::ConsumeItemsResponse>,
-    /// What the consumer held when the stream began.
+    /// Deliveries that the consumer already held when the stream began.
     held: Vec<v1::Delivery>,
 }
 
@@ -207,7 +207,7 @@ impl Consuming {
         element.ok_or_else(|| Status::ok("the stream is closed"))
     }
 
-    /// What comes next.
+    /// Returns the next batch of deliveries.
     async fn next(&mut self) -> Vec<v1::Delivery> {
         let element = self.element().await.expect("the stream goes on");
         assert!(element.revision > 0, "{element:?}");
@@ -217,7 +217,7 @@ impl Consuming {
         }
     }
 
-    /// So many deliveries, in whatever parts they come.
+    /// Reads exactly `count` deliveries, across any number of batches.
     async fn take(&mut self, count: usize) -> Vec<v1::Delivery> {
         let mut taken = Vec::new();
         while taken.len() < count {

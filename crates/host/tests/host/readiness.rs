@@ -1,4 +1,4 @@
-//! The page by which Kubernetes learns whether a host is ready.
+//! Tests the `/ready` endpoint that Kubernetes probes.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const FOUR_SHARDS: Founding =
     Founding { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Fetches the page by HTTP/1.0, which knows no chunks. Returns the status code and the body.
+/// Fetches `/ready` over HTTP/1.0, which avoids chunked encoding. Returns the status code and the body.
 async fn ready_page(cluster: &Cluster, host: usize) -> (u16, String) {
     let mut stream = TcpStream::connect(cluster.address(host)).await.expect("the host listens");
     stream.write_all(b"GET /ready HTTP/1.0\r\nhost: host\r\n\r\n").await.expect("sent");
@@ -57,7 +57,7 @@ async fn a_host_that_lost_its_store_is_not_ready_until_its_replicas_are_rebuilt(
     for host in 0..3 {
         becomes_ready(&cluster, host).await;
     }
-    // One host alone has no majority, so nothing is rebuilt before the third is back.
+    // One intact host is not a majority, so nothing is rebuilt until the third host is back.
     cluster.kill(1).await;
     cluster.lose_store(0).await;
     cluster.start_host(0).await;

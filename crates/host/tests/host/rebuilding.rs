@@ -1,4 +1,4 @@
-//! A host whose store is gone comes back by itself: its replicas are rebuilt from their peers under new ids.
+//! Tests that a host that lost its store recovers automatically: its replicas are rebuilt from peers under new ids.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::cluster::{Cluster, Founding, PATIENCE, eventually};
 const JOBS: &str = "rooms/lab/queues/jobs";
 const FOUR_SHARDS: Founding =
     Founding { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
-/// Before a write that was not taken is sent to another host, and between two looks at the hosts.
+/// Delay before a failed write is retried on another host, and the polling interval for host status.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Sends items one after the other to whichever host takes them, each until it is acknowledged.
+/// Background writer that sends items one at a time, retrying each across the hosts until it is acknowledged.
 struct Writer {
     acknowledged: Arc<AtomicU64>,
     stop: CancellationToken,
@@ -41,13 +41,13 @@ impl Writer {
         Writer { acknowledged, stop, task }
     }
 
-    /// Waits until this many more are acknowledged.
+    /// Waits until `more` further writes are acknowledged.
     async fn goes_on(&self, more: u64) {
         let wanted = self.acknowledged.load(Ordering::SeqCst) + more;
         eventually("writes go on", || self.acknowledged.load(Ordering::SeqCst) >= wanted).await;
     }
 
-    /// Ends after the write under way; returns how many there are.
+    /// Stops after the current write and returns the number of acknowledged writes.
     async fn end(self) -> u64 {
         self.stop.cancel();
         timeout(PATIENCE, self.task).await.expect("the last write is acknowledged").expect("no panic");
@@ -60,7 +60,7 @@ async fn write(callers: Vec<Caller>, acknowledged: Arc<AtomicU64>, stop: Cancell
     while !stop.is_cancelled() {
         let number = acknowledged.load(Ordering::SeqCst);
         let request = SendItemsRequest { request_id: format!("write-{number}"), ..items(JOBS, &["work"]) };
-        // A new channel finds a host that came back; an old one may still be on its way to giving up.
+        // Time the call out: a channel to a restarted host may take long to notice that its old connection is dead.
         match timeout(Duration::from_secs(2), callers[turn % callers.len()].send(request)).await {
             Ok(Ok(_)) => {
                 acknowledged.fetch_add(1, Ordering::SeqCst);
@@ -73,8 +73,8 @@ async fn write(callers: Vec<Caller>, acknowledged: Arc<AtomicU64>, stop: Cancell
     }
 }
 
-/// Waits until every group's leader has the voters that the table lists, and the host runs on this store; returns the
-/// table.
+/// Waits until every group's leader has the voters that the table lists, and the host uses store number `store`.
+/// Returns the table.
 async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable> {
     let looks = async {
         loop {
@@ -114,7 +114,7 @@ fn replica(status: &GetHostStatusResponse, group: GroupId) -> Option<&ShardStatu
     }
 }
 
-/// Everything acknowledged is there, once.
+/// Asserts that the queue holds each acknowledged write exactly once.
 async fn holds(cluster: &Cluster, written: u64) {
     let (_, queue) = cluster.at_any_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
     assert_eq!(queue.expect("the queue is there").size, written);
@@ -142,7 +142,7 @@ async fn lost_replicas_are_rebuilt_under_new_ids_while_the_others_serve() {
     }
     writer.goes_on(20).await;
 
-    // Nothing is committed now without what was rebuilt.
+    // From here on, every commit needs the rebuilt replicas.
     cluster.kill((lost + 1) % 3).await;
     writer.goes_on(20).await;
     let written = writer.end().await;
@@ -160,7 +160,8 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     rebuilt(&cluster, lost, 2).await;
     writer.goes_on(10).await;
 
-    // What was rebuilt is opened from its own record, and counts: another is gone.
+    // After a restart the rebuilt replicas open from the local record, and form the majority once another host is
+    // killed.
     cluster.kill(lost).await;
     cluster.start_host(lost).await;
     let table = rebuilt(&cluster, lost, 2).await;

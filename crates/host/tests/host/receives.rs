@@ -1,4 +1,4 @@
-//! Receives: who waits, who is served, and what a lease means.
+//! Tests queue receives: waiting, the order in which receivers are served, and leases.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ async fn with_queue() -> (Cluster, Caller) {
     (cluster, ada)
 }
 
-/// A session whose receive is under way.
+/// Starts a session with a receive that is waiting for items.
 async fn waiting(caller: &Caller, lease: Duration) -> Stream {
     let mut session = caller.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, LONG, lease));
@@ -97,7 +97,7 @@ async fn a_receiver_that_does_not_wait_takes_nobodys_place() {
     let mut first = waiting(&ada, LONG_LEASE).await;
     let mut second = waiting(&ada, LONG_LEASE).await;
     for item in 1..=20 {
-        // Whoever of the two gets it, the one that waited stays first.
+        // Whichever receive gets the item, the waiting one keeps its first position.
         ada.send(items(JOBS, &["work"])).await.unwrap();
         if !ada.receive(receive_request(JOBS, NO_WAIT, LONG_LEASE)).await.unwrap().is_empty() {
             continue;
@@ -130,7 +130,7 @@ async fn one_send_of_many_serves_many() {
 #[tokio::test]
 async fn a_waiter_that_left_takes_nothing_with_it() {
     let (_cluster, ada) = with_queue().await;
-    // What the first would lease stays away for longer than anybody waits here.
+    // If the departed waiter leased the item, the lease would outlast every wait in this test.
     waiting(&ada, LONG_LEASE).await.leave();
     let mut second = waiting(&ada, LONG_LEASE).await;
     second.settle(3, JOBS).await;
@@ -166,7 +166,7 @@ async fn a_waiting_receive_does_not_hold_up_the_session() {
     let (_cluster, ada) = with_queue().await;
     let mut session = waiting(&ada, LONG_LEASE).await;
     session.ask(3, send(JOBS, "its own"));
-    // The send's reply and the delivery it brings come in either order.
+    // The send's reply and the resulting delivery may arrive in either order.
     let mut replies = [session.next().await.unwrap().reply_to, session.next().await.unwrap().reply_to];
     replies.sort_unstable();
     assert_eq!(replies, [1, 3]);

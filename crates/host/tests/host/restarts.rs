@@ -1,4 +1,4 @@
-//! A host that lost its power comes back with everything it had acknowledged.
+//! Tests that a host keeps all acknowledged writes across a power failure.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ async fn what_fell_due_while_the_host_was_down_is_done_when_it_is_back() {
     let lease = Duration::from_secs(60);
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, lease)).await.unwrap();
 
-    // Past the lease and past the session's ten minutes.
+    // Advance past the lease and past the session's ten-minute expiry.
     cluster.clock(0).advance(Duration::from_secs(11 * 60));
     cut_power(&mut cluster).await;
     let ada = cluster.at_leader("lab", "ada").await;
@@ -78,7 +78,7 @@ async fn what_fell_due_while_the_host_was_down_is_done_when_it_is_back() {
     assert_eq!(ids(&again), [(1, 2)]);
     assert_eq!(ada.ack(JOBS, &[id(&taken[0])]).await.unwrap(), [AckResult::Stale]);
 
-    // The session went with the same advance: with frames at stake that is said, without it is begun anew.
+    // The session expired too. Resuming fails if it has unanswered frames, and otherwise starts a new session.
     assert_eq!(refusal(ada.resume("lab", session.token(), 1).await), ErrorReason::SessionExpired);
     let hello = Hello { room: "rooms/lab".into(), resume_token: session.token().clone(), ..Default::default() };
     let mut renewed = ada.open(Hello { sent_sequence: 1, unanswered: false, ..hello }).await.unwrap();

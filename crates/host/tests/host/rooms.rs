@@ -1,4 +1,4 @@
-//! What becomes of a room's sessions and data when it is deleted.
+//! Tests listing and deleting rooms, and the effect of a deletion on sessions and data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

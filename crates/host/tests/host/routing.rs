@@ -1,4 +1,4 @@
-//! A call that came to the wrong host, or too early, says where to go or that it may be tried again.
+//! Tests that a call to the wrong host, or to one that is not ready, gets a redirect or a retryable error.
 
 use conclave_proto::status::metadata_of;
 use conclave_proto::v1::ErrorReason;
@@ -23,7 +23,7 @@ async fn a_follower_names_the_leader() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, _) = cluster.with_room("lab", "ada").await;
     let follower = cluster.caller((leader + 1) % 3, "ada").await;
-    // The first answers may come before the follower has heard of its leader.
+    // The first responses may arrive before the follower knows its leader.
     let named = async {
         loop {
             let status = follower.get_room("lab").await.expect_err("a follower serves nobody");

@@ -1,4 +1,4 @@
-//! A session's durable frames take effect once and in order, over any number of streams.
+//! Tests that a session's durable frames take effect exactly once and in order, across any number of streams.
 
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
@@ -89,7 +89,7 @@ async fn a_newer_attachment_ends_the_older_stream_and_fences_its_frames() {
     assert_eq!(older.end().await, ErrorReason::Superseded);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 2);
 
-    // The newer stream has been used, so the older one's token counts no more.
+    // The newer stream has been used, so the older stream's resume token is no longer valid.
     assert_eq!(refusal(ada.resume("lab", older.token(), 2).await), ErrorReason::Superseded);
     newer.ask(3, send(JOBS, "still here"));
     newer.sent(3).await;
@@ -145,7 +145,7 @@ async fn a_resume_token_counts_only_for_its_room_participant_and_cluster() {
     assert_eq!(refusal(ada.resume("lab", &forged.into(), 1).await), invalid);
     assert_eq!(refusal(ada.resume("lab", &vec![7; 100].into(), 1).await), invalid);
 
-    // None of them touched the session.
+    // None of the refused resumes affected the session.
     session.ask(2, send(JOBS, "hers too"));
     session.sent(2).await;
 }

@@ -1,4 +1,4 @@
-//! One bad wall clock moves no lease by more than two seconds.
+//! Tests that one wrong wall clock shifts no lease by more than two seconds.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, Founding, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const TWO_HOURS: Duration = Duration::from_secs(2 * 60 * 60);
-/// How far a leader may start from its peers, and what the machine may take for a call.
+/// Allowed error: one second for a new leader's clock offset, plus one second for the call.
 const TOLERANCE_MS: u64 = 1_000 + 1_000;
 const LEASE: Duration = Duration::from_secs(3_600);
 
@@ -19,7 +19,7 @@ fn send_time(delivery: &v1::Delivery) -> Timestamp {
     Timestamp(time.seconds as u64 * 1_000 + time.nanos as u64 / 1_000_000)
 }
 
-/// Sends and leases one item; how far its send time is from the right time, and the delivery.
+/// Sends and leases one item. Returns the error of its send time in milliseconds, and the delivery.
 async fn stamped(cluster: &Cluster, ada: &Caller) -> (u64, v1::Delivery) {
     let right = cluster.clock(0).right();
     ada.send(items(JOBS, &["work"])).await.unwrap();
@@ -51,7 +51,7 @@ async fn a_leaders_wall_clock_that_jumps_moves_no_lease() {
     assert!(off <= TOLERANCE_MS, "off by {off} ms");
     let remaining: Duration = after.lease_remaining.expect("a lease").try_into().unwrap();
     assert!(remaining > LEASE - Duration::from_millis(TOLERANCE_MS) && remaining <= LEASE, "{remaining:?}");
-    // The lease of an hour that was given before the jump of two is still good.
+    // The one-hour lease granted before the two-hour jump is still valid.
     assert_eq!(ada.ack(JOBS, &[id(&before)]).await.unwrap(), [AckResult::Acked]);
 }
 

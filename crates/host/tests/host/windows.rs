@@ -1,4 +1,4 @@
-//! What a session may have without acknowledgement is bounded, by frames and by bytes.
+//! Tests that a session's unacknowledged frames are limited in number and in bytes.
 
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::{MAX_ITEM_BYTES, MAX_UNACKNOWLEDGED_FRAMES};

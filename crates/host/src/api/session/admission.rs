@@ -26,7 +26,7 @@ use crate::queues::consume::MAX_WINDOW;
 use crate::queues::consume::{ClientStream, own_name};
 use crate::{documents, secrets};
 
-/// The name of a send frame in spans.
+/// Method name that tracing spans use for a send frame.
 const SEND_ITEMS: &str = "conclave.v1.QueueService/SendItems";
 
 macro_rules! frames {
@@ -60,10 +60,10 @@ async fn admit_request<R: Handler + Framed>(ctx: &Context, request: R) -> Result
 }
 
 impl Session {
-    /// Checks a frame's request. A fault is the frame's answer; the stream goes on.
+    /// Validates a frame's request. An error becomes the frame's reply and does not end the stream.
     pub(super) async fn admit(&mut self, sequence: Sequence, body: Asked) -> Result<Admitted<Body>, Fault> {
         self.ctx.frame = Some(Frame { session: self.at.session, sequence, is_repeated: sequence <= self.at.sent });
-        // A stream has one head for all frames, so a frame's trace is that of its items.
+        // All frames of a stream share one set of gRPC headers, so the trace context comes from the first item.
         let span = match &body {
             Asked::SendItems(request) => request.items.first().map(|item| trace::host_call(SEND_ITEMS, &item.headers)),
             _ => None,
@@ -73,8 +73,8 @@ impl Session {
         Ok(admitted)
     }
 
-    /// Admits a send of items without options, which are within their limits already. Most go to the queue of the send
-    /// before, which is then neither parsed nor authorized again.
+    /// Admits a send of items without options, whose limits were already checked. Most sends target the same queue as
+    /// the previous send; the queue name is then not parsed or authorized again.
     pub(super) fn admit_plain(&mut self, send: PlainSend) -> Result<Admitted<Body>, Fault> {
         let PlainSend { parent, items, create } = send;
         let queue = match &self.sent_to {
@@ -83,7 +83,7 @@ impl Session {
                 let (room_name, queue) = QueueName::parse(&String::from_utf8_lossy(&parent))?;
                 self.ctx.check_room(&room_name)?;
                 handler::authorize(&self.ctx, &v1::SendItemsRequest::METHOD, &queue)?;
-                // A copy: the request lies among many others.
+                // Copy the name, because `parent` points into a buffer shared with many other requests.
                 self.sent_to = Some((Bytes::copy_from_slice(&parent), queue.clone()));
                 queue
             }
@@ -93,8 +93,8 @@ impl Session {
         write(operation, |_, outcome| queues::sent(outcome).map(Body::SendItems))
     }
 
-    /// What a subscription is about. `number`: the client's. `is_resumed`: whether an earlier connection had the
-    /// subscription.
+    /// Returns the subject of a subscription. `number` is the client's subscription number. `is_resumed` is true if an
+    /// earlier connection had the subscription.
     pub(super) fn subject(&self, number: u64, request: v1::Subscribe, is_resumed: bool) -> Result<Subject, Fault> {
         let resource = request.resource.parse::<SubscribedResource>()?;
         self.ctx.check_room(resource.room())?;
@@ -110,7 +110,7 @@ impl Session {
             },
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
-                // The same when the session is taken up again, because the client keeps its numbers.
+                // The default name is stable across resumes, because the client keeps its subscription numbers.
                 let unnamed =
                     || own_name(&self.ctx.claims.participant, &format!("{}-{number}", secrets::line(self.at.session)));
                 let name = format!("{}-{}-{number}", self.at.session, self.at.attachment.0);
@@ -123,8 +123,8 @@ impl Session {
         })
     }
 
-    /// A read may see what followers have not been told yet: it was written a moment ago. With subscriptions its answer
-    /// waits until they have been.
+    /// Delays a read's reply until subscribers have been notified of everything that the read may have seen. Does
+    /// nothing if the session has no subscriptions.
     pub(super) fn behind_events(&self, read: ReadFuture) -> ReadFuture {
         if self.subscriptions.is_empty() {
             return read;

@@ -1,7 +1,7 @@
-//! Begins a stream: from Hello to Welcome.
+//! Performs the session handshake, from the Hello frame to the Welcome frame.
 //!
-//! A new session needs no command; its record is made by its first durable frame. Taking up a session is a command that
-//! is committed before Welcome, because it fences every older stream of the session.
+//! A new session needs no command; its first durable frame creates its record. Resuming a session commits a command
+//! before Welcome is sent, because the resume fences all older streams of the session.
 
 use conclave_auth::ResumeToken;
 use conclave_proto::limits::limits;
@@ -16,7 +16,7 @@ use crate::faults::{self, Fault};
 use crate::secrets::Secrets;
 use crate::shard::leadership::Leading;
 
-/// Whose stream this is, and in which room.
+/// Identifies a session stream: its room, session and attachment number.
 #[derive(Debug, Clone)]
 pub struct Attachment {
     pub room: RoomUid,
@@ -26,7 +26,7 @@ pub struct Attachment {
     pub sent: Sequence,
 }
 
-/// Attaches the stream that began with `hello` and returns what to welcome it with.
+/// Attaches the stream that began with `hello`, and returns the attachment and the Welcome frame.
 pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Result<(Attachment, v1::Welcome), Fault> {
     let Context { ref shard, ref leading, ref claims, room, .. } = *ctx;
     let now = leading.time.stamp();
@@ -59,7 +59,7 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Takes up a session, or begins a new one when nothing of the old is at stake.
+/// Resumes a session, or starts a new one if the old one is unknown and no state would be lost.
 async fn resume(
     leading: &Leading,
     secrets: &Secrets,

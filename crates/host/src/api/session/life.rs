@@ -1,5 +1,5 @@
-//! What ends a stream from the host's side, whatever the stream is doing: the leadership is over, a newer attachment took
-//! the session, or the room is gone.
+//! Watches for the events that make the host end a session stream: leadership is lost, a newer attachment supersedes
+//! the stream, or the room is deleted.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl Life {
         Life { shard, leading, room_name, ended }
     }
 
-    /// Waits for the end and says why it came.
+    /// Waits until the stream must end and returns the reason.
     pub async fn over(&mut self) -> Fault {
         tokio::select! {
             biased;
@@ -42,7 +42,7 @@ impl Life {
         }
     }
 
-    /// What a future brings, unless the end comes first; the future is dropped then.
+    /// Runs `work` to completion. If the stream must end first, drops `work` and returns the reason.
     pub async fn lasting<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Fault> {
         tokio::select! {
             biased;

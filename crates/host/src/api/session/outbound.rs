@@ -1,8 +1,8 @@
-//! The host's side of a session stream: frames in a bounded queue, and behind them the status that ends the stream.
+//! The outgoing half of a session stream: a bounded queue of frames, followed by the final status.
 //!
-//! The status has room of its own, so a stream can end although its client does not read. Events take one of a few
-//! places, each held until the stream takes its frame: a client that does not read costs [`EVENT_FRAMES`] frames of events
-//! at most, and its replies still find room.
+//! The status has its own channel, so a stream can end even if its client does not read. Each event frame holds a
+//! permit until the stream takes the frame. A client that does not read therefore buffers at most [`EVENT_FRAMES`]
+//! event frames, and its replies still fit in the queue.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use tonic::Status;
 
 use crate::faults::Fault;
 
-/// Replies that may wait for the connection.
+/// Queue capacity reserved for replies.
 const REPLIES: usize = 1_024;
-/// Frames of events that may wait beside them, each of 64 KiB or of one event.
+/// Maximum number of queued event frames. Each holds up to 64 KiB, or a single event.
 pub const EVENT_FRAMES: usize = 16;
 
-/// A place for a frame of events.
+/// Permit to queue one event frame.
 pub type Place = OwnedSemaphorePermit;
 
 struct Waiting {
@@ -27,32 +27,32 @@ struct Waiting {
     place: Option<Place>,
 }
 
-/// Where a session puts its frames.
+/// Sender for a session's outgoing frames.
 pub struct Outbound {
     frames: mpsc::Sender<Waiting>,
     places: Arc<Semaphore>,
     last: oneshot::Sender<Option<Status>>,
 }
 
-/// A frame that found no room.
+/// Reason why a frame could not be queued.
 pub enum Unsent {
-    /// The client reads too slowly; the frame is given back.
+    /// The queue is full because the client reads too slowly. Contains the frame.
     Full(Box<Unqueued>),
-    /// Nobody reads any more.
+    /// The receiver was dropped.
     Gone,
 }
 
-/// A frame to be sent once there is room.
+/// A frame to be sent once the queue has capacity.
 pub struct Unqueued(Waiting);
 
-/// A stream's two ends.
+/// Creates the sender and the response stream of a session.
 pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Status>> + Send) {
     let (frames, waiting) = mpsc::channel(REPLIES + EVENT_FRAMES);
     let (last, last_word) = oneshot::channel();
     let end = stream::once(last_word).filter_map(|last: Result<Option<Status>, _>| async {
         match last {
             Ok(status) => status.map(Err),
-            // The session was dropped in the middle of its work: that must not look like a proper end.
+            // The session task was dropped before it finished; this must not look like a clean end of stream.
             Err(_) => Some(Err(Fault::no_leader().into())),
         }
     });
@@ -65,7 +65,7 @@ pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Statu
 }
 
 impl Outbound {
-    /// Puts a reply in the queue if there is room.
+    /// Queues a reply unless the queue is full.
     pub fn try_send(&self, frame: v1::ServerFrame) -> Result<(), Unsent> {
         self.try_queue(Waiting { frame, place: None })
     }
@@ -82,29 +82,29 @@ impl Outbound {
         })
     }
 
-    /// Waits for room. Dropped at the await, it has sent nothing.
+    /// Waits for queue capacity, then queues the frame. Cancel-safe: sends nothing if dropped.
     pub async fn send(&self, Unqueued(waiting): Unqueued) -> Result<(), Unsent> {
         self.frames.send(waiting).await.map_err(|_| Unsent::Gone)
     }
 
-    /// A place for a frame of events, if one is free.
+    /// Acquires a permit for an event frame, if one is free.
     pub fn try_place(&self) -> Option<Place> {
         self.places.clone().try_acquire_owned().ok()
     }
 
-    /// Waits for a place. Dropped at the await, it has taken none.
+    /// Waits for a permit for an event frame. Cancel-safe.
     pub async fn place(&self) -> Option<Place> {
         self.places.clone().acquire_owned().await.ok()
     }
 
-    /// Returns once nobody reads any more.
+    /// Waits until the response stream is dropped.
     pub async fn closed(&self) {
         self.frames.closed().await;
     }
 
-    /// Ends the stream behind the frames that wait: with this status, or properly without one.
+    /// Ends the stream after the queued frames: with `status`, or cleanly if it is `None`.
     pub fn end(self, status: Option<Status>) {
-        // Nobody may be reading any more.
+        // The receiver may have been dropped already.
         let _ = self.last.send(status);
     }
 }

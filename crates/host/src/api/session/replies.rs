@@ -1,4 +1,4 @@
-//! Answers that a session owes its client, in the order of the client's frames.
+//! Queues a session's pending replies in the order of the client's frames.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -25,18 +25,19 @@ pub type ReadFuture = Pin<Box<dyn Future<Output = Result<Body, Fault>> + Send>>;
 enum Owed {
     /// Frames that were queued together.
     Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)> },
-    /// A read; it begins when all before it are answered, so it sees the session's own writes.
+    /// A read. It starts after all earlier frames are answered, so it sees the session's own writes.
     Read { sequence: Sequence, read: ReadFuture },
-    /// Subscriptions that were asked for one after another; they open together, once all before them are answered.
+    /// Consecutive Subscribe frames. Their feeds open concurrently once all earlier frames are answered.
     Openings(FuturesOrdered<OpeningFuture>),
-    /// Known already.
+    /// A reply whose result is already known.
     Known { sequence: Sequence, result: Option<Result<Body, Fault>> },
 }
 
 /// Answers to frames, ready to be sent.
 pub type Answers = Vec<(Sequence, Result<Answer, Fault>)>;
 
-/// A durable outcome stays one until it is sent, because some of its replies need a read first.
+/// The answer to one frame. A write's outcome is converted to a reply only when it is sent, because some replies need a
+/// read first.
 pub enum Answer {
     Outcome(Reply<Body>, Outcome),
     Body(Body),
@@ -50,7 +51,7 @@ pub struct Owing {
 }
 
 impl Owing {
-    /// Frames not answered yet.
+    /// Returns the number of unanswered frames.
     pub fn len(&self) -> usize {
         self.frames
     }
@@ -82,7 +83,7 @@ impl Owing {
         self.owed.push_back(Owed::Known { sequence, result: Some(result) });
     }
 
-    /// Waits for the next answers in order; never resolves while nothing is owed. Dropping the future loses nothing.
+    /// Waits for the next answers in frame order; stays pending while the queue is empty. Cancel-safe.
     pub async fn next(&mut self) -> Result<Answers, Unproposed> {
         let (answers, more) = poll_fn(|cx| {
             let Some(first) = self.owed.front_mut() else { return Poll::Pending };
@@ -122,7 +123,7 @@ impl Owing {
     }
 }
 
-/// Makes the reply of an outcome. A refusal of the session itself is the outer error: it ends the stream.
+/// Converts an outcome into a reply. The outer error is a refusal of the session itself, which ends the stream.
 pub fn reply(ctx: &Context, reply: Reply<Body>, outcome: Outcome) -> Result<Result<Body, Fault>, Fault> {
     match outcome {
         Outcome::Refused(refusal @ (Refusal::Superseded | Refusal::SessionForeign | Refusal::SessionExpired)) => {
@@ -132,7 +133,7 @@ pub fn reply(ctx: &Context, reply: Reply<Body>, outcome: Outcome) -> Result<Resu
     }
 }
 
-/// The frame that answers `sequence`.
+/// Builds the frame that replies to `sequence`.
 pub fn frame(sequence: Sequence, revision: u64, body: Body) -> v1::ServerFrame {
     v1::ServerFrame { reply_to: sequence.0, revision, subscription: 0, body: Some(body) }
 }

@@ -13,7 +13,7 @@ use crate::events::feed::Element;
 use crate::faults::{self, Fault};
 
 impl Session {
-    /// Sends the next element of the subscription whose turn it is, if there is a place for it.
+    /// Sends one element of the next subscription in round-robin order, if an event permit is free.
     pub(super) async fn send_next_event(&mut self) -> Result<bool, End> {
         if !self.subscriptions.is_pending() {
             return Ok(false);
@@ -24,12 +24,12 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends every event up to this revision of the subscriptions that are live, or were before the session changed hosts.
+    /// Sends all events up to `revision` for subscriptions that are live, or were live on the session's previous host.
     ///
-    /// What this waits for needs nothing that the session does meanwhile. A feed opens and reads by the shard and by its
-    /// storage, and a reply's revision is in storage already; a turn at a large document is held by another feed of this
-    /// session, which is pulled here as well. Only a client that does not read holds its own replies up, and that ends
-    /// with its stream.
+    /// This cannot deadlock with the session's other work. Feeds depend only on the shard and its storage, and a
+    /// reply's revision is already stored. A feed waiting to send a large document waits for another feed of this
+    /// session, which is also polled here. Only a client that does not read delays its own replies, and only until its
+    /// stream ends.
     pub(super) async fn send_events_upto(&mut self, revision: u64) -> Result<(), End> {
         if self.subscriptions.is_empty() || revision == 0 {
             return Ok(());
@@ -42,7 +42,7 @@ impl Session {
             if !self.subscriptions.is_behind(revision) {
                 return Ok(());
             }
-            // One is being opened; or a document is read, or waits until another has been sent.
+            // A feed is still opening, reading a document, or waiting until another document has been sent.
             match self.subscriptions.next() {
                 Some((number, next)) => {
                     let place = self.place().await?;
@@ -53,7 +53,7 @@ impl Session {
         }
     }
 
-    /// Waits until a feed may have something, or one that is taken up again was opened or could not be.
+    /// Waits until a feed may have data, or until a resumed subscription has opened or failed to open.
     async fn until_fed(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {
@@ -67,7 +67,7 @@ impl Session {
         match self.life.lasting(fed).await?? {
             Some(opened) => self.reopened(opened).await,
             None => {
-                // It may have been another that is not waited for here.
+                // The notification may be for a feed that the caller is not waiting for, so record it.
                 self.subscriptions.woken();
                 Ok(())
             }
@@ -86,7 +86,8 @@ impl Session {
         }
     }
 
-    /// Says that a subscription has ended, or, for number 0, that the participant could not be attached again.
+    /// Notifies the client that a subscription has ended or, for number 0, that its participant could not be
+    /// re-attached.
     pub(super) async fn send_end_of(&mut self, number: u64, fault: Fault) -> Result<(), End> {
         if faults::ends_stream(&fault) {
             return Err(fault.into());
@@ -111,8 +112,8 @@ impl Session {
         self.sent(sent).await
     }
 
-    /// Sees to it that a frame finds room. A client that does not read holds its session up, but not the end of the
-    /// stream.
+    /// Completes a send, waiting for capacity if the queue was full. A client that does not read blocks its session,
+    /// but the host can still end the stream.
     async fn sent(&mut self, sent: Result<(), Unsent>) -> Result<(), End> {
         match sent {
             Ok(()) => Ok(()),
@@ -128,7 +129,7 @@ impl Session {
         let place = async {
             tokio::select! {
                 biased;
-                // What waits is not taken by anybody any more.
+                // The client is gone, so the queued frames will never release their permits.
                 () = outbound.closed() => None,
                 place = outbound.place() => place,
             }

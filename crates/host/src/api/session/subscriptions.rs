@@ -1,10 +1,10 @@
-//! The subscriptions of a session: feeds that share the stream, each under the number that the client gave it.
+//! Tracks a session's subscriptions: feeds that share the stream, each identified by a number chosen by the client.
 //!
-//! They are pulled in turn, one element each, so that a busy one does not hold up the others. A number is taken from the
-//! frame that asks for it until its feed ends, could not be opened, or is unsubscribed.
+//! Feeds are polled round-robin, one element each, so that a busy feed does not starve the others. A number is reserved
+//! from the Subscribe frame until its feed ends, fails to open, or is unsubscribed.
 //!
-//! One that is taken up again was live before, so replies wait for its events from the beginning, also while it is being
-//! opened: to its client the change of hosts is a pause. One that is new is waited for once it is live.
+//! Replies wait for the events of a resumed subscription even while it is still opening, so the client sees a change of
+//! hosts only as a pause. Replies wait for a new subscription only once it is live.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -18,43 +18,43 @@ use crate::events::feed::{Element, ElementBody, Feed, Turns};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
-/// What a subscription has next: an element, or why it has ended.
+/// A subscription's number with its next element, or with the error that ended it.
 pub type Next = (u64, Result<Element, Fault>);
 
 #[derive(Default)]
 pub struct Subscriptions {
     by_number: BTreeMap<u64, Subscription>,
-    /// Notified when a feed may have something.
+    /// Notified when a feed may have an element to send.
     pub wake: Arc<Notify>,
     pub turns: Turns,
-    /// A feed may have something.
+    /// True if a feed may have an element to send.
     pending: bool,
-    /// Whose turn it was last.
+    /// Number of the subscription served last, for round-robin order.
     last: u64,
-    /// Tells subscriptions apart that had one number after another.
+    /// Next unique id. Ids distinguish subscriptions that reuse the same number.
     next_id: u64,
 }
 
 struct Subscription {
     id: u64,
-    /// None while it is being opened.
+    /// `None` while the feed is being opened.
     feed: Option<Feed>,
-    /// Credit that came while it was being opened.
+    /// Flow-control credit received while the feed was being opened.
     credit: u32,
-    /// It was live before this stream.
+    /// True if the subscription was live on an earlier stream.
     is_resumed: bool,
-    /// The cursor after what was taken.
+    /// Revision up to which elements have been taken from the feed.
     cursor: u64,
 }
 
-/// A number that was taken for a subscription.
+/// A reserved subscription number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reserved {
     pub number: u64,
     id: u64,
 }
 
-/// What opening a subscription led to.
+/// Result of opening a subscription's feed.
 pub struct Opened {
     pub reserved: Reserved,
     pub feed: Result<Feed, Fault>,
@@ -65,12 +65,12 @@ impl Subscriptions {
         self.by_number.is_empty()
     }
 
-    /// Takes a number for a new subscription.
+    /// Reserves a number for a new subscription.
     pub fn reserve(&mut self, number: u64) -> Result<Reserved, Fault> {
         self.add(number, false, 0)
     }
 
-    /// Takes a number for a subscription whose events up to a revision the client has.
+    /// Reserves a number for a resumed subscription whose client has all events up to revision `after`.
     pub fn resume(&mut self, number: u64, after: u64) -> Result<Reserved, Fault> {
         self.add(number, true, after)
     }
@@ -91,7 +91,7 @@ impl Subscriptions {
         Ok(Reserved { number, id })
     }
 
-    /// A subscription begins with its feed; nothing happens if it was unsubscribed meanwhile.
+    /// Starts a subscription with its opened feed. Does nothing if the client has unsubscribed meanwhile.
     pub fn begin(&mut self, reserved: Reserved, feed: Feed) {
         let subscription = self.by_number.get_mut(&reserved.number);
         if let Some(subscription) = subscription.filter(|subscription| subscription.id == reserved.id) {
@@ -101,7 +101,7 @@ impl Subscriptions {
         }
     }
 
-    /// A subscription could not be opened. Returns whether anybody still wants to know.
+    /// Releases the number of a subscription that failed to open. Returns false if the client had already unsubscribed.
     pub fn give_up(&mut self, reserved: Reserved) -> bool {
         let wanted = self.by_number.get(&reserved.number).is_some_and(|subscription| subscription.id == reserved.id);
         if wanted {
@@ -117,11 +117,11 @@ impl Subscriptions {
 
     pub fn end(&mut self, number: u64) {
         self.by_number.remove(&number);
-        // Another may have waited for what this one held.
+        // Another feed may have been waiting for a permit that the removed feed held.
         self.pending = true;
     }
 
-    /// Gives a subscription credit.
+    /// Adds flow-control credit to a subscription.
     pub fn credit(&mut self, number: u64, events: u32) {
         let Some(subscription) = self.by_number.get_mut(&number) else { return };
         match &subscription.feed {
@@ -130,30 +130,29 @@ impl Subscriptions {
         }
     }
 
-    /// Something may be there to send.
+    /// True if a feed may have an element to send.
     pub fn is_pending(&self) -> bool {
         self.pending
     }
 
-    /// A feed has notified.
+    /// Records that a feed has signalled new data.
     pub fn woken(&mut self) {
         self.pending = true;
     }
 
-    /// The next element of whoever is next and has one.
+    /// Returns the next available element, visiting subscriptions round-robin.
     pub fn next(&mut self) -> Option<Next> {
         let next = self.next_of(|_| true);
         self.pending = next.is_some();
         next
     }
 
-    /// The next element of a subscription that replies wait for and that has not come to this revision.
+    /// Returns the next element of a live or resumed subscription that has not reached revision `upto`.
     pub fn next_due(&mut self, upto: u64) -> Option<Next> {
         self.next_of(|subscription| subscription.is_due_before(upto))
     }
 
-    /// Whether a subscription that replies wait for has still to be told something of up to this revision that it does
-    /// not have ready.
+    /// True if a live or resumed subscription may have events up to revision `upto` that its feed has not loaded yet.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
             subscription.is_due_before(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
@@ -196,7 +195,7 @@ impl Subscription {
     }
 }
 
-/// An element as a frame's body.
+/// Converts a feed element into a frame body.
 pub fn body(element: ElementBody) -> Body {
     match element {
         ElementBody::Events(batch) => Body::EventBatch(batch),

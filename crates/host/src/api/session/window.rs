@@ -1,4 +1,5 @@
-//! What a session may have under way: sequences go up, and durable frames without acknowledgement are bounded.
+//! Enforces a session's flow-control window: sequence numbers must increase, and unacknowledged durable frames are
+//! limited.
 
 use std::collections::VecDeque;
 
@@ -11,7 +12,7 @@ use crate::faults::Fault;
 pub struct Window {
     last: Sequence,
     acknowledged: Sequence,
-    /// Durable frames taken on this stream and not acknowledged, with their bytes.
+    /// Sequence and size of each durable frame accepted on this stream and not yet acknowledged.
     open: VecDeque<(Sequence, usize)>,
     open_bytes: usize,
 }
@@ -21,7 +22,7 @@ impl Window {
         self.acknowledged
     }
 
-    /// Takes a frame's number. One that does not go up means a client that lost count: the stream ends.
+    /// Records a frame's sequence number. Fails, which ends the stream, if the number does not increase.
     pub fn number(&mut self, sequence: Sequence) -> Result<(), Fault> {
         if sequence <= self.last {
             return Err(Fault::sequence_invalid(sequence.0, self.last.0));
@@ -30,7 +31,7 @@ impl Window {
         Ok(())
     }
 
-    /// Takes a cumulative acknowledgement; an older one changes nothing.
+    /// Applies a cumulative acknowledgement; an outdated one has no effect.
     pub fn acknowledge(&mut self, upto: Sequence) {
         self.acknowledged = self.acknowledged.max(upto);
         while let Some(&(sequence, bytes)) = self.open.front()
@@ -41,12 +42,12 @@ impl Window {
         }
     }
 
-    /// Takes a durable frame, or refuses it with the limit it breaks.
+    /// Adds a durable frame to the window, or fails if that would exceed the frame or byte limit.
     pub fn open(&mut self, sequence: Sequence, bytes: usize) -> Result<(), Fault> {
         if self.open.len() >= MAX_UNACKNOWLEDGED_FRAMES {
             return Err(Fault::window_exceeded());
         }
-        // A single frame at the frame limit must pass.
+        // An empty window must accept a single frame of maximum size.
         if !self.open.is_empty() && self.open_bytes + bytes > MAX_UNACKNOWLEDGED_BYTES {
             return Err(Fault::window_exceeded());
         }

@@ -1,24 +1,24 @@
-//! What is shown of whom in which document. Pure: the caller passes the time and publishes what is returned.
+//! Stores the latest awareness of each source in each document. Does no I/O: the caller passes the time and publishes
+//! the results.
 //!
-//! Bounds: sources of a document, and sources and bytes of all documents together. When one more would be too many, the one
-//! that was heard from longest ago is passed over as if it had expired: its viewers are told, and its next awareness brings
-//! it back.
+//! The sources per document, the total sources and the total bytes are limited. At a limit, the least recently updated
+//! source is evicted as if it had expired: its viewers are notified, and its next awareness adds it again.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use conclave_types::limits::{AWARENESS_EXPIRY_MS, MAX_AWARENESS_BYTES};
 use conclave_types::{DocumentNumber, RoomUid, SessionId, Timestamp};
 
-/// Most sources of a document: as many as participants of a room.
+/// Maximum number of awareness sources per document; equals the participant limit of a room.
 pub const MAX_SOURCES_PER_DOCUMENT: usize = 1_000;
-/// Most sources of a leadership's documents together.
+/// Maximum number of awareness sources across all documents of a shard.
 pub const MAX_SOURCES: usize = 10_000;
-/// Most bytes that they show together: a thousand of the largest payloads.
+/// Maximum total bytes of stored awareness: 1,000 payloads of maximum size.
 pub const MAX_SHOWN_BYTES: usize = 1_000 * MAX_AWARENESS_BYTES;
 
 pub type Document = (RoomUid, DocumentNumber);
 
-/// One window of one participant in one document.
+/// A sender of awareness, such as one editor window of a participant, in one document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Source {
     pub document: Document,
@@ -31,7 +31,7 @@ struct Shown<T> {
     bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
-    /// Where it stands in `looks`.
+    /// Time of this source's entry in `looks`.
     look_at: Timestamp,
 }
 
@@ -39,11 +39,11 @@ struct Shown<T> {
 #[derive(Debug)]
 pub struct Sources<T> {
     documents: HashMap<Document, BTreeMap<u64, Shown<T>>>,
-    /// The documents in which a session shows something.
+    /// The documents in which each session has awareness.
     sessions: HashMap<SessionId, BTreeSet<Document>>,
-    /// When each source is looked at next. A newer awareness does not move it: the look finds it and sets the next.
+    /// Time of each source's next expiry check. A newer payload does not change it; the check reschedules itself.
     looks: BTreeSet<(Timestamp, Source)>,
-    /// Bytes of all that is shown.
+    /// Total bytes of all stored payloads.
     bytes: usize,
 }
 
@@ -54,7 +54,7 @@ impl<T> Default for Sources<T> {
 }
 
 impl<T> Sources<T> {
-    /// Keeps a source's newest awareness, of so many bytes. Returns those that had to go for it.
+    /// Stores a source's latest awareness, of size `bytes`. Returns the sources that were evicted to make space.
     pub fn show(
         &mut self,
         now: Timestamp,
@@ -84,7 +84,7 @@ impl<T> Sources<T> {
             }
         }
         while self.looks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
-            // Of all documents only nearly the oldest: the one whose look is next.
+            // Approximate the least recently updated source by the one with the earliest expiry check.
             let oldest = self.looks.iter().map(|(_, other)| *other).find(|other| *other != source);
             let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
             gone.push(hidden);
@@ -92,7 +92,7 @@ impl<T> Sources<T> {
         gone
     }
 
-    /// Forgets a source, if something was shown of it.
+    /// Removes a source and returns its awareness, if it had any.
     pub fn hide(&mut self, source: Source) -> Option<(Source, T)> {
         let of_document = self.documents.get_mut(&source.document)?;
         let Shown { value, bytes, session, look_at, .. } = of_document.remove(&source.number)?;
@@ -112,13 +112,13 @@ impl<T> Sources<T> {
         Some((source, value))
     }
 
-    /// Forgets what a session shows; `number` is its source's.
+    /// Removes a session's awareness from all documents. `number` is the session's source number.
     pub fn hide_session(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
         let documents = self.sessions.get(&session).cloned().unwrap_or_default();
         documents.into_iter().filter_map(|document| self.hide(Source { document, number })).collect()
     }
 
-    /// Forgets a room's documents.
+    /// Removes the awareness of all documents of a room.
     pub fn forget_room(&mut self, room: RoomUid) {
         let of_room = self.documents.iter().filter(|((of, _), _)| *of == room);
         let sources: Vec<_> = of_room
@@ -129,7 +129,7 @@ impl<T> Sources<T> {
         }
     }
 
-    /// Forgets a source that was not heard from for long enough. To be called until it returns nothing.
+    /// Removes and returns one expired source. Call it until it returns `None`.
     pub fn expire_one(&mut self, now: Timestamp) -> Option<(Source, T)> {
         while let Some(&(look_at, source)) = self.looks.first()
             && look_at <= now
@@ -147,12 +147,12 @@ impl<T> Sources<T> {
         None
     }
 
-    /// When [`Sources::expire_one`] has something to do.
+    /// Returns the time at which [`Sources::expire_one`] should be called next.
     pub fn next(&self) -> Option<Timestamp> {
         self.looks.first().map(|(look_at, _)| *look_at)
     }
 
-    /// What is shown in a document, by source.
+    /// Returns a document's unexpired awareness, ordered by source.
     pub fn shown(&self, now: Timestamp, document: Document) -> impl Iterator<Item = &T> {
         let shown = self.documents.get(&document).into_iter().flat_map(BTreeMap::values);
         shown.filter(move |shown| shown.expires > now).map(|shown| &shown.value)

@@ -1,4 +1,4 @@
-//! One document's compaction.
+//! Compacts one document by merging its updates into its base.
 
 use std::sync::Arc;
 
@@ -16,20 +16,21 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Bytes of updates behind the base that are worth a compaction, or half the base if that is more: so a document is
-/// rewritten only when a third of it is new.
+/// Bytes of updates after the base that trigger a document compaction. The threshold is half the base if that is
+/// larger, so a document is rewritten only when a third of it is new.
 const TAIL_BYTES: u64 = 64 << 10;
-/// Updates behind the base that are worth one however small they are: each costs a reader a merge.
+/// Number of updates after the base that triggers a document compaction regardless of size, because a reader must merge
+/// each one.
 const TAIL_UPDATES: u64 = 4_096;
 
-/// How a compaction ended.
+/// Result of a document compaction.
 pub enum Compacted {
     Swapped,
-    /// The document is gone, or what it was read from has changed.
+    /// The document was deleted, or its base changed after it was read.
     Overtaken,
 }
 
-/// Why a document was not compacted.
+/// Reason why a document was not compacted.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactError {
     #[error("the replica stops")]
@@ -42,8 +43,8 @@ pub enum CompactError {
     Write(LocalWriteError),
 }
 
-/// The updates of a document whose tail is worth a compaction. Any is in a document that is all but full: what was
-/// deleted makes room for what is refused until then.
+/// Returns the document's update count if it is due for compaction. A nearly full document is due after any update,
+/// because compacting deleted content frees space for updates that would be refused.
 pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, conclave_room::TableError> {
     let (tables, group) = (shard.tables(), shard.group_id());
     let Some(view) = read::document_by_number(&tables, group, room, document)? else { return Ok(None) };
@@ -55,7 +56,7 @@ pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, 
     Ok(is_due.then_some(view.updates))
 }
 
-/// Merges a document's base and the updates behind it into a new base.
+/// Merges a document's base and its later updates into a new base.
 pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Result<Compacted, CompactError> {
     let whole = Whole::of(shard, room, document);
     let bytes = match whole.header() {
@@ -89,10 +90,10 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
 }
 
 struct Merged {
-    /// What it was made from.
+    /// Header of the base that the merge started from.
     from: Option<LocalHeader>,
     base: Bytes,
-    /// The last update in it.
+    /// Revision of the last update included in the new base.
     upto: Revision,
 }
 

@@ -1,4 +1,4 @@
-//! Removes what this replica still holds of documents that are gone.
+//! Removes this replica's leftover data of deleted documents.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use conclave_storage::{EngineError, Family};
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Documents looked at, and keys removed, between two entries: less than a millisecond of apply's time.
+/// Maximum documents scanned and keys removed per step. A step blocks apply for less than a millisecond.
 const STEP: usize = 64;
 
-/// One round over all documents of the shard. Dropped at an await the rest is left to the next round.
+/// Scans all documents of the shard once. If cancelled, the next sweep does the remaining work.
 pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
     let mut after: Option<SweepCursor> = None;
     loop {

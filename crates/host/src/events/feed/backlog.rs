@@ -1,6 +1,6 @@
-//! What was read from storage and is on its way to a follower, in order of revision.
+//! Buffers events read from storage until they are sent to a subscriber, in revision order.
 //!
-//! Updates wait as they are stored and are encoded when they are taken, large ones in parts.
+//! Updates are buffered in their stored form and encoded when they are taken; large ones are split into parts.
 
 use std::collections::VecDeque;
 
@@ -29,7 +29,7 @@ pub struct Backlog {
     items: VecDeque<Item>,
     /// Bytes of the waiting items.
     bytes: usize,
-    /// Parts of the first item that were taken.
+    /// Number of parts of the first item that were already taken.
     parts: u32,
 }
 
@@ -59,7 +59,7 @@ impl Backlog {
         self.push(Item::Update(update));
     }
 
-    /// What was lost behind `revision` and before what is pushed next.
+    /// Queues a gap marker for events lost between `revision` and the next queued item.
     pub fn push_gap(&mut self, revision: Revision, gap: v1::Gap) {
         self.push(Item::Gap(revision, gap));
     }
@@ -73,17 +73,17 @@ impl Backlog {
         self.items.is_empty()
     }
 
-    /// Whether there is enough for one element.
+    /// True if the backlog holds enough to fill one element.
     pub fn is_full(&self) -> bool {
         self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS
     }
 
-    /// The revision up to which all has been taken; none when nothing waits.
+    /// Returns the revision up to which all items have been taken, or `None` if the backlog is empty.
     pub fn taken_to(&self) -> Option<Revision> {
         self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
     }
 
-    /// Takes what fits in one element.
+    /// Removes and returns as many events as fit in one element.
     pub fn next(&mut self) -> Option<Next> {
         let mut batch = EventBatch::default();
         while let Some(first) = self.items.front() {
@@ -93,7 +93,7 @@ impl Backlog {
             match first {
                 Item::Event(_, event) => batch.push(event),
                 Item::Update(update) if update.bytes.len() > PART_BYTES => {
-                    // Alone, because it is larger than an element: the batch is empty.
+                    // The batch is empty here, because this update is larger than an element.
                     batch.push(&update.part(self.parts));
                     self.parts += 1;
                     if self.parts as usize * PART_BYTES < update.bytes.len() {

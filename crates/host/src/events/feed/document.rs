@@ -1,4 +1,4 @@
-//! One document: what the follower lacks, then its updates and its awareness.
+//! Feed of one document: first the content that the subscriber is missing, then live updates and awareness.
 //!
 //! ```text
 //!            a turn is free       the shard has read it        all was sent
@@ -7,8 +7,9 @@
 //!     └───────────────── the ring has moved past ─────────────────────────┘
 //! ```
 //!
-//! The first time the follower joins by its state vector or by its revision; a follower that falls behind joins again by
-//! the revision it has. Its awareness is sent anew then, and it is told if some was dropped.
+//! The first sync starts from the subscriber's state vector or revision. A subscriber that falls behind syncs again
+//! from its last revision. It then receives the current awareness again, and a gap marker if awareness events were
+//! dropped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,11 +39,11 @@ pub struct DocumentFeed {
     listening: Listening,
     wake: Arc<Notify>,
     turns: Turns,
-    /// As it was when the document was last read.
+    /// The document's path at the last read from storage.
     path: DocumentPath,
-    /// What the follower has, until the first join was sent whole.
+    /// The subscriber's initial state; used until the first sync has been sent completely.
     first: Joining,
-    /// Of no meaning before.
+    /// Position of the feed; meaningful only after the first sync.
     cursor: Cursor,
     joined_once: bool,
     said_live: bool,
@@ -58,7 +59,7 @@ enum Phase {
 }
 
 impl DocumentFeed {
-    /// Finds or makes the document, and joins its channel before storage is read, so that nothing falls between them.
+    /// Finds or creates the document. Joins its channel before storage is read, so that no event is missed.
     pub async fn open(
         at: FeedPlace,
         path: DocumentPath,
@@ -97,7 +98,7 @@ impl DocumentFeed {
         }
     }
 
-    /// It has fallen behind, or has not begun: its next events come from storage.
+    /// True if the feed is catching up from storage, initially or after falling behind.
     pub fn is_behind(&self) -> bool {
         !matches!(self.phase, Phase::Following)
     }
@@ -136,14 +137,14 @@ impl DocumentFeed {
         }
     }
 
-    /// Reads what the follower lacks: a small document at once, a larger one by a task of the shard.
+    /// Reads the updates that the subscriber is missing: inline for a small document, otherwise in a shard task.
     fn read(&self) -> oneshot::Receiver<Result<Joined, Fault>> {
         let have = if self.joined_once { Joining::After(self.cursor.sent()) } else { self.first.clone() };
         let (shard, room, number) = (self.at.shard.clone(), self.at.room, self.number);
         let mut join = Box::pin(async move { documents::join(&shard, room, number, have).await });
         let (mut tell, joined) = oneshot::channel();
         if let Some(done) = (&mut join).now_or_never() {
-            // The receiver is here.
+            // Cannot fail: the receiver is still in scope.
             let _ = tell.send(done);
             return joined;
         }
@@ -155,7 +156,7 @@ impl DocumentFeed {
                 done = join => Some(done),
             };
             match done {
-                // A feed that is gone needs it no more.
+                // Ignore the error: a dropped feed does not need the result.
                 Some(done) => drop(tell.send(done)),
                 None => drop(tell),
             }
@@ -169,7 +170,8 @@ impl DocumentFeed {
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
         self.path = view.ok_or_else(|| self.gone())?.path;
-        // By revision: what the follower's session pushed itself it has. By its vector it may have lost it.
+        // A subscriber that syncs by revision has its own session's updates. One that syncs by vector may have lost
+        // them.
         let by_vector = !self.joined_once && matches!(self.first, Joining::Vector(_));
         let mut backlog = Backlog::default();
         for JoinedUpdate { revision, time, participant, session, update, state } in updates {
@@ -187,7 +189,7 @@ impl DocumentFeed {
         Ok(Phase::Sending { backlog, revision, vector, _turn: turn })
     }
 
-    /// The cursor does not move before all was sent.
+    /// Returns the next element of the backlog. The cursor advances only after the whole backlog was sent.
     fn send(
         &mut self,
         mut backlog: Backlog,
@@ -237,7 +239,7 @@ impl DocumentFeed {
             match self.listening.take(ELEMENT_BYTES, |_| true, &mut taken) {
                 Taken::Nothing => return Ok(Followed::Nothing),
                 Taken::Ended => return Err(self.ended()),
-                // The updates come from storage: only awareness is lost.
+                // Missed updates are reread from storage; only awareness events are lost.
                 Taken::Behind { dropped } => {
                     let gap = (dropped > 0).then(|| Element::dropped(self.cursor.sent(), dropped));
                     return Ok(Followed::Behind(gap));
@@ -252,7 +254,7 @@ impl DocumentFeed {
         }
     }
 
-    /// The document was deleted, or its room.
+    /// Returns the error for a feed whose document or room was deleted.
     fn ended(&self) -> Fault {
         match self.at.revision() {
             Ok(_) => self.gone(),
@@ -265,9 +267,9 @@ impl DocumentFeed {
     }
 }
 
-/// Refuses a follower whose copy is of a document that has left the path. An editor that was away would bring back a
-/// document that was deleted meanwhile, or put its text into a new one. A program that resumes would mix a new document
-/// with its old copy.
+/// Refuses a subscriber that holds a copy of a document that was deleted or renamed from this path. Otherwise a
+/// reconnecting editor would recreate the deleted document or put its text into a new one, and a resuming client would
+/// mix a new document with its old copy.
 async fn refuse_copy_of_former(
     at: &FeedPlace,
     path: &DocumentPath,
@@ -277,12 +279,12 @@ async fn refuse_copy_of_former(
     if !has_copy_of_former(at, path, vector, after)? {
         return Ok(());
     }
-    // A deposed leader may be behind, and its word would have the editor throw its copy away.
+    // A deposed leader may be stale, and a wrong refusal would make the editor discard its copy.
     at.shard.read_barrier().await?;
     if has_copy_of_former(at, path, vector, after)? { Err(Fault::document_gone(path.as_str())) } else { Ok(()) }
 }
 
-/// The follower's state vector and its revision each tell of which document its copy is.
+/// True if the subscriber's state vector or revision shows that its copy is of a former document at this path.
 fn has_copy_of_former(at: &FeedPlace, path: &DocumentPath, vector: &Clocks, after: Revision) -> Result<bool, Fault> {
     let (tables, group) = (at.shard.tables(), at.shard.group_id());
     if !vector.is_empty() && read::is_copy_of_former_document(&tables, group, at.room, path, vector).map_err(broken)? {
@@ -297,6 +299,6 @@ fn has_copy_of_former(at: &FeedPlace, path: &DocumentPath, vector: &Clocks, afte
 enum Followed {
     Nothing,
     Element(Element),
-    /// With what is said of it.
+    /// The feed fell behind the ring buffer. Contains a gap marker if awareness events were dropped.
     Behind(Option<Element>),
 }

@@ -1,4 +1,4 @@
-//! What a feed hands out, and how far it has come.
+//! Defines the elements that a feed returns and the cursor that tracks its position.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use conclave_types::Revision;
 
 use crate::events::hub::Published;
 
-/// Most bytes of events in one element, unless a single event has more.
+/// Maximum bytes of events in one element, unless a single event is larger.
 pub const ELEMENT_BYTES: usize = 64 << 10;
-/// Most events read from storage for one element.
+/// Maximum number of events read from storage for one element.
 pub const ELEMENT_EVENTS: usize = 256;
 
 /// One element of a feed.
 #[derive(Debug)]
 pub struct Element {
-    /// The cursor after it: all events up to here were sent. 0 while that cannot be said.
+    /// Revision up to which all events have been sent after this element; 0 while there is no such revision.
     pub revision: u64,
     pub body: ElementBody,
 }
@@ -49,26 +49,27 @@ impl Element {
     }
 }
 
-/// How far a feed has come.
+/// A feed's position in the room's history.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor {
     sent: Revision,
-    /// Storage has brought everything up to here; the ring may hold it too.
+    /// Events up to this revision were read from storage; the ring buffer may hold duplicates of them.
     pub stored: Revision,
 }
 
 impl Cursor {
-    /// Everything up to here was sent, from storage.
+    /// Creates a cursor for a feed that has sent all events up to `revision` from storage.
     pub(super) fn at(revision: Revision) -> Self {
         Cursor { sent: revision, stored: revision }
     }
 
-    /// All events up to here were sent.
+    /// Returns the revision up to which all events were sent.
     pub(super) fn sent(&self) -> Revision {
         self.sent
     }
 
-    /// Events that were taken from a ring, whole revisions, without those that storage has brought.
+    /// Batches events taken from the ring buffer, skipping those already read from storage, and advances the cursor.
+    /// `taken` must contain whole revisions.
     pub(super) fn batch(&mut self, taken: &[Arc<Published>]) -> EventBatch {
         let mut batch = EventBatch::default();
         let fresh = |event: &&Arc<Published>| event.revision == Revision(0) || event.revision > self.stored;

@@ -1,5 +1,4 @@
-//! Ephemeral messages: what is said while one listens. Nothing is stored, so what the listener is too slow for is
-//! counted and gone.
+//! Feed of ephemeral messages. They are not stored, so a slow listener loses messages and receives only their count.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The room's log: every message after the cursor, without gaps but those that are said.
+//! Feed of a room's durable messages: every message after the cursor, with any gap reported explicitly.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub struct MessagesFeed {
 }
 
 impl MessagesFeed {
-    /// Joins the channel before storage is read, so that nothing falls between them.
+    /// Opens the feed. Joins the channel before storage is read, so that no message is missed.
     pub fn open(at: FeedPlace, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Messages, &wake);
         MessagesFeed { at, listening, cursor: Cursor::at(after), caught_up: false, said_live: false }
@@ -60,15 +60,15 @@ impl MessagesFeed {
         }
     }
 
-    /// The next step from storage; none when there is nothing more to send.
+    /// Reads the next element from storage. Returns `None` once the feed has caught up.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
-        // Read first: every message up to here is found below.
+        // Read the revision first, so that the read below sees every message up to it.
         let revision = self.at.revision()?;
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let after = self.cursor.sent();
         let stored = read::messages(&tables, group, self.at.room, after, ELEMENT_EVENTS, ELEMENT_BYTES);
         let stored = stored.map_err(broken)?;
-        // Read last: what was trimmed before the messages were read is known here.
+        // Read the trim position last, so that it covers any trimming before the messages were read.
         let trimmed_to = read::message_log(&tables, group, self.at.room).map_err(broken)?.trimmed_to;
         if after < trimmed_to {
             self.cursor = Cursor::at(trimmed_to);
@@ -83,20 +83,20 @@ impl MessagesFeed {
             .filter(|message| !self.at.is_own(message.session))
             .for_each(|message| batch.push(&encoded(message)));
         match batch.is_empty() {
-            // All of this step were the follower's own.
+            // All messages in this batch were sent by the subscriber itself.
             true if !stored.is_empty() => self.catch_up_later(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
     }
 
-    /// Says how far it came, so that a pull does not read without end.
+    /// Returns an empty element that only reports progress, so that the work of one pull stays bounded.
     fn catch_up_later(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }
 }
 
-/// A stored message as followers get it.
+/// Encodes a stored message as an event for subscribers.
 pub fn encoded(message: &StoredMessage) -> EncodedEvent {
     let StoredMessage { revision, time, sender, message, .. } = message;
     EncodedEvent::message(revision.0, *time, sender.as_str(), message, v1::Lane::Durable, &[])

@@ -1,4 +1,4 @@
-//! Who is attached: a snapshot, then changes; a new snapshot whenever changes were missed.
+//! Feed of a room's attached participants: a snapshot, then changes, and a new snapshot whenever changes were missed.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::events::hub::{Channel, Listening, Taken};
 use crate::faults::Fault;
 
 const NO_REVISION: Revision = Revision(0);
-/// Most bytes of participants in a snapshot; those beyond follow as attached, so that no frame is too large.
+/// Maximum bytes of participants in a snapshot. The rest follow as `Attached` events, so that no frame is too large.
 const SNAPSHOT_BYTES: usize = 256 << 10;
 
 pub struct ParticipantsFeed {
@@ -46,11 +46,11 @@ impl ParticipantsFeed {
     }
 }
 
-/// A room's participants as events, for all feeds that tell of them.
+/// Produces participant events for every kind of feed that includes them.
 pub struct PresenceEvents {
     listening: Listening,
     missed: bool,
-    /// What follows a snapshot that would have been too large.
+    /// `Attached` events for the participants that did not fit in the snapshot.
     rest: Vec<EncodedEvent>,
 }
 
@@ -83,8 +83,8 @@ impl PresenceEvents {
         }
     }
 
-    /// Everybody who is attached, as far as the channel has told. What it tells next may be in it already; telling that
-    /// again is harmless.
+    /// Returns a snapshot of the attached participants. Later channel events may repeat changes that it already
+    /// includes, which is harmless.
     fn snapshot(&mut self, at: &FeedPlace) -> EventBatch {
         let mut participants = at.leading.presence.snapshot(at.room, at.listener);
         let mut bytes = 0;
@@ -98,7 +98,7 @@ impl PresenceEvents {
             let change = v1::ParticipantChange { kind, participant: Some(participant) };
             EncodedEvent::of(&v1::Event { kind: Some(Kind::ParticipantChange(change)), ..Default::default() })
         };
-        // Taken from behind.
+        // Reversed, because events are popped from the end.
         self.rest = rest.into_iter().rev().map(attached).collect();
         let snapshot = Kind::ParticipantSnapshot(v1::ParticipantSnapshot { participants });
         EventBatch::of(&[v1::Event { kind: Some(snapshot), ..Default::default() }])

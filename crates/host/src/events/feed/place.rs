@@ -12,7 +12,7 @@ use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::Leading;
 
-/// Where a feed is, and whose it is.
+/// Context of a feed: its shard, room and listener.
 #[derive(Clone)]
 pub struct FeedPlace {
     pub shard: Arc<Shard>,
@@ -24,14 +24,15 @@ pub struct FeedPlace {
 }
 
 impl FeedPlace {
-    /// The room is there, and its history reaches `after`. Said after a read barrier: a deposed leader may be behind.
+    /// Checks that the room exists and has reached revision `after`. Uses a read barrier, because a deposed leader may
+    /// be stale.
     pub(super) async fn cursor_is_known(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;
         if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
     }
 
-    /// The room's revision; a fault once it is deleted.
+    /// Returns the room's revision, or an error if the room was deleted.
     pub(super) fn revision(&self) -> Result<Revision, Fault> {
         let revision = conclave_room::read::revision(&self.shard.tables(), self.shard.group_id(), self.room);
         revision.map_err(crate::shard::broken)?.ok_or_else(|| faults::room_not_found(&self.room_name))
@@ -49,7 +50,7 @@ impl FeedPlace {
         self.leading.hub.join(self.room, channel, self.listener, wake.clone())
     }
 
-    /// Whether what this session did is what the follower did itself.
+    /// True if `session` is the subscriber's own session.
     pub(super) fn is_own(&self, session: Option<conclave_types::SessionId>) -> bool {
         session.is_some_and(|session| self.listener == Listener::Session(session))
     }

@@ -1,7 +1,7 @@
-//! Everything that happens in a room, in its one order.
+//! Feed of all events of a room, in revision order.
 //!
-//! What was missed is merged from storage by revision ([`history`]); then the participants, `Live`, and the room's
-//! channel with what the follower chose and may see.
+//! The feed first merges missed events from storage by revision ([`history`]). It then sends the participants and
+//! `Live`, and continues with the room's channel, filtered by topics and permissions.
 
 mod history;
 mod topics;
@@ -26,7 +26,7 @@ pub struct RoomFeed {
     at: FeedPlace,
     topics: Topics,
     listening: Listening,
-    /// Only when participants are among the topics.
+    /// `None` unless the topics include participants.
     presence: Option<PresenceEvents>,
     cursor: Cursor,
     phase: Phase,
@@ -34,7 +34,7 @@ pub struct RoomFeed {
 }
 
 enum Phase {
-    /// Reading what is behind the cursor.
+    /// Reading the events after the cursor from storage.
     CatchingUp {
         history: Option<Box<History>>,
         backlog: Backlog,
@@ -49,7 +49,7 @@ impl Phase {
 }
 
 impl RoomFeed {
-    /// Joins the channels before storage is read, so that nothing falls between them.
+    /// Opens the feed. Joins the channels before storage is read, so that no event is missed.
     pub fn open(at: FeedPlace, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
@@ -90,7 +90,8 @@ impl RoomFeed {
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
                     let batch = match self.came_into_view(&taken) {
-                        // What the document holds already has to be sent before it is told of: from storage.
+                        // The document's existing content must be sent before its rename event, so catch up from
+                        // storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])
@@ -105,19 +106,20 @@ impl RoomFeed {
         }
     }
 
-    /// The place of the first event by which a document came to a path that the follower may open.
+    /// Returns the index of the first event that renames a document from a forbidden path to one that the subscriber
+    /// may open.
     fn came_into_view(&self, taken: &[Arc<Published>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open(path);
         let place = taken.iter().position(|event| match &event.about {
             About::Renamed { from, to } => event.revision > self.cursor.stored && !may_open(from) && may_open(to),
             _ => false,
         })?;
-        // A revision is told as a whole or not at all.
+        // The events of one revision are sent together or not at all.
         let revision = taken[place].revision;
         taken.iter().position(|event| event.revision == revision)
     }
 
-    /// The next element from storage; none when there are no more, or a step brought nothing to send.
+    /// Returns the next element from storage, or `None` if there are no more or this step produced no events.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
         let Phase::CatchingUp { history, backlog } = &mut self.phase else { return Ok(None) };
         let reading = match history {

@@ -1,4 +1,4 @@
-//! A feed as a server stream: for clients that follow one thing by a plain call.
+//! Serves a feed as a gRPC server stream, for clients that subscribe without a session.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::{Element, ElementBody, Feed};
 use crate::faults::{Fault, OVERLOADED_RETRY};
 use crate::shard::leadership::Leading;
 
-/// Pulls a feed as fast as its stream is read. The stream ends with the leadership or with the feed's fault.
+/// Polls a feed as fast as its stream is read. The stream ends when leadership is lost or the feed fails.
 pub fn pull(
     feed: Feed,
     wake: Arc<Notify>,
@@ -44,7 +44,7 @@ pub fn pull(
     pulled.right_stream()
 }
 
-/// The elements of all streams have the same three bodies.
+/// Implements `From<Element>` for each streaming response type; all have the same three body variants.
 macro_rules! elements {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {$(
         impl From<Element> for v1::$element {

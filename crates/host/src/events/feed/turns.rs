@@ -1,17 +1,17 @@
-//! Turns at holding a whole document: of the many feeds of one stream only a few hold one at a time, so a stream's
-//! memory does not grow with the number of documents that it opens.
+//! Limits how many feeds of one stream hold a whole document in memory at once, so that a stream's memory does not grow
+//! with the number of documents that it opens.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Documents that the feeds of one stream hold at once: one that is sent, and one that is read meanwhile.
+/// Maximum number of documents that one stream's feeds hold at once: one being sent and one being read.
 const AT_ONCE: usize = 2;
 
 #[derive(Debug, Clone)]
 pub struct Turns(Arc<Semaphore>);
 
-/// A turn, until dropped.
+/// Permit to hold one whole document in memory; released on drop.
 pub type Turn = OwnedSemaphorePermit;
 
 impl Default for Turns {
@@ -25,7 +25,8 @@ impl Turns {
         self.0.available_permits() > 0
     }
 
-    /// A turn, if one is free. Whoever gets none asks again when it is pulled again: a turn ends with an element.
+    /// Acquires a permit if one is free. A feed that gets none retries on its next poll; no wake-up is needed, because
+    /// a permit is released together with an element.
     pub fn take(&self) -> Option<Turn> {
         self.0.clone().try_acquire_owned().ok()
     }

@@ -1,4 +1,4 @@
-//! The hub by itself: who is told what, and who is told that they are behind.
+//! Unit tests of the hub: which listeners receive an event, and what happens when one falls behind.
 
 use conclave_proto::v1;
 use conclave_types::{RoomNumber, Slot};
@@ -88,9 +88,9 @@ fn what_is_lost_is_counted_for_whoever_should_have_had_it() {
     say(&|| Audience::All);
     assert_eq!(revisions(&mut quick).1.len(), EACH);
     say(&|| only(2));
-    // Moves the ring past all of them, and is not lost.
+    // These stored events evict all earlier ones from the ring and do not count as dropped.
     hub.publish(ROOM, Channel::Ephemeral, (1..=RING_EVENTS as u64).map(|n| event(n, None, Audience::All)));
-    // In the ring when the slow ones look, and passed over.
+    // These events are still in the ring when the slow listeners read it, and are skipped.
     say(&|| Audience::All);
     let behind = |listening: &mut Listening| match revisions(listening) {
         (Taken::Behind { dropped }, _) => dropped as usize / EACH,

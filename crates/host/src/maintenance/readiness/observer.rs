@@ -1,4 +1,4 @@
-//! Looks at this host again and again, and serves what it finds at `/ready`.
+//! Checks this host's readiness periodically and serves the result at `/ready`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,15 +18,15 @@ use tracing::info;
 use super::{HostView, MetAt, ReplicaView, decide};
 use crate::node::admin::Admin;
 
-/// Where the page is found.
+/// HTTP path of the readiness endpoint.
 const PATH: &str = "/ready";
-/// Time between two looks at the host.
+/// Interval between readiness checks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which a host that sends nothing counts as silent. A leader and its followers tell each other their clocks every
-/// second.
+/// Time without a message after which a host counts as unreachable. A leader and its followers exchange clock readings
+/// every second.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
-/// Adds the page to what a listener serves: 200 when nothing is missing, else 503 and a line that says what.
+/// Adds the readiness endpoint to `routes`. It returns 200 if the host is ready, otherwise 503 with the reason.
 pub fn add_page(mut routes: Routes, missing: watch::Receiver<Option<String>>) -> Routes {
     let page = axum::routing::get(move || async move {
         let missing = missing.borrow().clone();
@@ -44,16 +44,16 @@ fn answer(missing: Option<String>) -> (StatusCode, String) {
     }
 }
 
-/// Everything from which a host learns whether it is ready.
+/// The sources from which a host determines its readiness.
 pub struct Observer {
     pub admin: Arc<Admin>,
-    /// Say which hosts were heard, and when.
+    /// Records when each peer host last sent a message.
     pub clocks: Arc<PeerClocks>,
     pub clock: Arc<dyn Clock>,
 }
 
 impl Observer {
-    /// Publishes what is missing until the host stops.
+    /// Publishes the reason why the host is not ready, if any, until the host stops.
     pub async fn run(self, missing: watch::Sender<Option<String>>, keep: CancellationToken) {
         let mut met_at = MetAt::new();
         loop {
@@ -82,7 +82,7 @@ impl Observer {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
         let heard = self.heard_nodes();
-        // A replica that was handed out for a store that is lost is nowhere.
+        // A replica that was assigned to a lost store does not exist on this host.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
             let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
             let status = |found: &Group| GroupStatus { committed: found.cluster_committed(), ..found.status() };
@@ -96,7 +96,7 @@ impl Observer {
         metadata.into_iter().chain(shards).collect()
     }
 
-    /// The other hosts that sent something lately.
+    /// Returns the other hosts that sent a message recently.
     fn heard_nodes(&self) -> BTreeSet<NodeUuid> {
         let now = self.clock.monotonic();
         let readings = self.clocks.readings().into_iter();
@@ -109,7 +109,7 @@ fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView
     let voters = status.voters.iter();
     let present = voters.filter(|(id, peer)| **id == status.replica || is_heard(peer)).count();
     let hears_majority = match &status.leadership {
-        // Entries come from the leader alone, and followers need not be connected to each other.
+        // Only the leader sends entries, and followers need not be connected to each other.
         Leadership::Follower { leader: Some((_, peer)), .. } => is_heard(peer),
         Leadership::Follower { leader: None, .. } | Leadership::Leader { .. } | Leadership::Stopped => {
             2 * present > status.voters.len()
@@ -132,7 +132,7 @@ mod tests {
         NodeUuid([number as u8; 16])
     }
 
-    /// Replica 1 of a group with these voters; each is on the node of its number.
+    /// Builds the status of replica 1 in a group with these voters. Replica n is on node n.
     fn status(voters: &[u64]) -> GroupStatus {
         let member = |id: &u64| (ReplicaId(*id), PeerAddress { node: Some(node(*id)), address: String::new() });
         GroupStatus {

@@ -40,7 +40,7 @@ fn names(room: &RoomPresence, now: Timestamp) -> Vec<String> {
     room.present(now, None).map(|attached| attached.name.to_string()).collect()
 }
 
-/// What is told at `now`: kind, name, and the first byte of the uid.
+/// Returns the changes published at `now`: kind, name, and the first byte of the uid.
 fn told(room: &mut RoomPresence, now: Timestamp) -> Vec<(ChangeKind, String, u8)> {
     let changes = room.changes(now).into_iter();
     changes.map(|change| (change.kind, change.participant.name.to_string(), change.participant.uid.0[0])).collect()
@@ -58,7 +58,7 @@ fn who_attaches_is_here_until_the_lease_is_over() {
     assert_eq!(names(&room, over(START).plus_ms(0).min(START.plus_ms(LEASE_MS))), ["ada"]);
     assert_eq!(room.next(), Some(over(START)));
 
-    // Nobody finds a ghost, also before it is taken out.
+    // Lookups do not return an expired participant, even before it is removed.
     let end = over(START);
     assert!(names(&room, end).is_empty());
     assert!(room.by_name(end, &name("ada")).is_none() && room.by_uid(end, uid(1)).is_none());
@@ -124,7 +124,7 @@ fn a_held_name_is_refused_and_the_holder_stays() {
         by_session("ada", BOB),
         by_call("ada", None),
         by_call("ada", Some(uid(9))),
-        // Another identity whose name allows it: `a` may be `a#x`, and so may a token named `a#x`.
+        // A different identity can request the same name: both `a` and a token named `a#x` may attach as `a#x`.
         Attaching { identity: name("eve"), replace: true, ..by_session("ada", BOB) },
     ];
     for attaching in refused {
@@ -156,7 +156,7 @@ fn the_same_identity_may_take_a_name_over() {
     assert!(changes.iter().all(|change| change.by == Some(BOB)), "the one who lost the name is told");
     let kinds: Vec<_> = changes.iter().map(|change| (change.kind, change.participant.uid)).collect();
     assert_eq!(kinds, [(ChangeKind::Detached, uid(1)), (ChangeKind::Attached, uid(2))]);
-    // The one who lost it has none, and takes nothing away when it leaves.
+    // The replaced session has no participant, so ending it removes nothing.
     room.session_left(later, ADA);
     assert_eq!(names(&room, later), ["ada"]);
 }
@@ -215,7 +215,7 @@ fn a_room_is_full_at_its_limit_for_newcomers_only() {
     let replacing = Attaching { replace: true, ..by_session("p1", ADA) };
     room.attach(START, replacing, uid(254)).expect("in another's place");
     assert_eq!(room.present(START, None).count(), MAX_PARTICIPANTS);
-    // Those who are gone take no room, whether anybody looked or not.
+    // Expired participants do not count toward the limit, even before they are removed.
     attach(&mut room, MAX_PARTICIPANTS, over(START)).expect("room again");
 }
 
@@ -243,14 +243,14 @@ fn what_was_undone_before_it_was_told_is_not_told() {
     let (ada, bob) = (name("ada"), name("bob"));
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
-    // Came and left.
+    // A participant attaches and detaches.
     room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
-    // Changed and changed back.
+    // An attribute is changed and changed back.
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     room.attach(START, by_session("ada", ADA), uid(3)).expect("changed back");
     assert!(room.untold.is_empty());
-    // Left and came back is another attaching: both are told.
+    // Detaching and re-attaching creates a new participant, so both changes are published.
     room.detach(START, &ada, &ada, None, Some(ADA)).expect("detached");
     room.attach(START, by_session("ada", ADA), uid(4)).expect("attached again");
     let now = START.plus_ms(BATCH_INTERVAL_MS);
@@ -266,7 +266,7 @@ fn a_lease_that_ended_within_a_batch_is_told_as_such() {
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
     let end = over(START);
-    // The session is back a moment later, before anybody was told.
+    // The session re-attaches before the expiry is published.
     room.attach(end, by_session("ada", ADA), uid(2)).expect("attached anew");
     assert_eq!(
         told(&mut room, end),
@@ -283,12 +283,12 @@ fn who_begins_to_watch_is_shown_what_was_told() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
-    // Not told yet: one came, one changed, and so nothing is to be taken back if they undo it.
+    // An unpublished attach and update. The snapshot omits both, so nothing needs retracting if they are undone.
     room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     assert!(room.told(None).all(|attached| attached.attributes.is_empty()));
-    // Not told yet either: one left.
+    // An unpublished departure is not reflected either.
     room.session_left(START, ADA);
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     let now = START.plus_ms(BATCH_INTERVAL_MS);
@@ -309,7 +309,7 @@ fn who_begins_to_watch_is_shown_what_its_own_session_did() {
     assert!(room.told(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
-    // Another takes the name: ada is told of that, and still not that she left.
+    // Another session takes the name. Ada will receive that event, but still not her own departure.
     let bob = Attaching { name: name("ada"), ..by_session("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);

@@ -1,8 +1,8 @@
-//! The log of a released version leads to the state that it led to there, entry by entry.
+//! Checks that replaying the log of a released version produces the same state as it did then, after every entry.
 //!
-//! `released-0.1.0.entries` was written by that version's own code (commit 9601a63), which applied random commands of all kinds to
-//! three rooms. Of each entry it has the length in four bytes, the entry, and the CRC32C of all pairs of the state after
-//! it.
+//! `released-0.1.0.entries` was written by that version's own code (commit 9601a63), which applied random commands of
+//! all kinds to three rooms. Each record holds a four-byte length, the entry, and the CRC32C of all key-value pairs of
+//! the state after it.
 
 use conclave_storage::{EngineView, KeyRange, MemoryEngine};
 

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Longest wait, in durations of the shard's last entry and in time. A reply and the next call take about one such duration.
+/// Maximum wait, as a multiple of the last entry's latency and as a duration. A reply plus the next call take about one
+/// such latency.
 const WAIT_ENTRIES: u32 = 2;
 const MAX_WAIT: Duration = Duration::from_millis(10);
-/// After a wait that was in vain, half as many entries as the penalty do not wait.
+/// Upper limit of the penalty. After a wait that no send ended, the next `penalty / 2` entries do not wait.
 const MAX_PENALTY: u32 = 128;
 
 /// The recent sends and waits of one shard.
@@ -23,9 +24,9 @@ pub(super) struct Anticipation {
     next_send: Option<Instant>,
     longest_wait: Duration,
     waiting_until: Option<Instant>,
-    /// Grows faster with waits in vain than it shrinks with successful ones.
+    /// Backoff counter. Failed waits raise it faster than successful waits lower it.
     penalty: u32,
-    /// Entries that must still begin without waiting.
+    /// Number of upcoming entries that must start without waiting.
     skipped_waits: u32,
 }
 
@@ -61,7 +62,7 @@ impl Anticipation {
         self.waiting_until
     }
 
-    /// True when the next send is due within the longest wait, or overdue by less.
+    /// True if the next send is expected within `longest_wait` before or after `now`.
     fn expects_send(&self, now: Instant) -> bool {
         self.next_send.is_some_and(|next| next.max(now) - next.min(now) < self.longest_wait)
     }
@@ -105,7 +106,7 @@ mod tests {
         assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
     }
 
-    /// Plays 1,000 sends at the same interval, each followed by a lease. Returns how many leases waited.
+    /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited.
     fn waits(is_in_vain: impl Fn(usize) -> bool) -> usize {
         let (mut anticipation, mut now) = after_sends(3 * MS, MS);
         let mut waits = 0;

@@ -1,4 +1,4 @@
-//! Changes by programs: one update each, beside those of editors, and what is refused.
+//! Tests server-side edits (`EditText`, `PatchDocument`): one update each, concurrency with Yjs editors, and refusals.
 
 use conclave_proto::status::metadata_of;
 use conclave_types::limits::MAX_UPDATE_BYTES;
@@ -135,7 +135,7 @@ async fn who_may_only_read_changes_nothing() {
     assert_eq!(ada.json().await, r#"{"text":"text"}"#);
 }
 
-/// A reply inside the one that it answers: a map of client 1 under the key `answer`, with a word under `says`.
+/// Encodes a nested reply: a map by client 1 under the previous reply's key `answer`, with a word under `says`.
 fn reply(number: u64) -> Vec<u8> {
     let clock = |clock: u64| if clock < 128 { vec![clock as u8] } else { vec![clock as u8 | 0x80, (clock >> 7) as u8] };
     let inside = |parent: u64| [&[0, 1][..], &clock(parent)].concat();

@@ -1,4 +1,4 @@
-//! Each replica compacts and sweeps by itself; what a document says does not change by that.
+//! Tests that each replica compacts documents and removes deleted ones independently, without changing their content.
 
 use bytes::Bytes;
 use conclave_document::Replica;
@@ -11,7 +11,7 @@ use super::{NOTES, TEXT, clocks, replica};
 use crate::calls::Caller;
 use crate::cluster::{Cluster, THREE_HOSTS, eventually};
 
-/// A host's tables as they are.
+/// Read access to a host's current tables.
 struct Tables<'a>(&'a MemoryEngine);
 
 impl TableReads for Tables<'_> {
@@ -27,7 +27,7 @@ impl TableReads for Tables<'_> {
 
 const NUMBER: DocumentNumber = DocumentNumber(1);
 
-/// The first document of a room, as each host holds it.
+/// Inspects how each host stores the first document of a room.
 struct Held<'a> {
     cluster: &'a Cluster,
     group: GroupId,
@@ -39,7 +39,7 @@ impl Held<'_> {
         read::local_header(&Tables(self.cluster.engine(host)), self.group, self.room, NUMBER).expect("readable")
     }
 
-    /// Whether anything of it is left, in the document's own form or as updates.
+    /// True if the host still stores the document's base or any of its updates.
     fn is_held(&self, host: usize) -> bool {
         let tables = Tables(self.cluster.engine(host));
         let updates = read::document_updates(&tables, self.group, self.room, NUMBER, Revision(0), 1, usize::MAX);
@@ -47,7 +47,7 @@ impl Held<'_> {
     }
 }
 
-/// Pushes enough for a compaction.
+/// Pushes enough updates to trigger a document compaction.
 async fn write_much(ada: &Caller, author: &mut Replica, letter: &str) {
     for _ in 0..5 {
         ada.push(NOTES, author.insert(TEXT, 3, &letter.repeat(20_000)).unwrap()).await.unwrap();
@@ -67,7 +67,7 @@ async fn compacted(cluster: &Cluster) -> (Held<'_>, Caller, Replica) {
     (held, ada, author)
 }
 
-/// Of texts too long to print.
+/// Asserts that two texts are equal without printing them, because they are long.
 fn assert_same(reader: &Replica, author: &Replica, how: &str) {
     assert!(reader.text(TEXT) == author.text(TEXT), "{how}: the reader has another text");
 }
@@ -93,7 +93,7 @@ async fn every_replica_compacts_and_readers_of_any_age_get_the_same_text() {
     ada.bring_up(NOTES, &mut present).await;
     assert_same(&present, &author, "by the newest vector");
 
-    // The next leader has a base of its own making.
+    // The next leader serves from the base that it compacted itself.
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
@@ -125,7 +125,7 @@ async fn a_document_that_grows_on_is_compacted_again_and_old_cursors_get_the_who
     assert!(since_the_beginning.states > 0);
     assert_same(&reader, &author, "by a cursor from before what is kept");
 
-    // Whoever has all up to the deletion is sent one push.
+    // A reader that has everything up to the deleting update receives only one update.
     let mut since_the_deletion = ada.open_document(after(newest)).await.unwrap();
     since_the_deletion.until_live(&mut replica(5)).await;
     assert_eq!((since_the_deletion.states, since_the_deletion.updates), (0, 1));

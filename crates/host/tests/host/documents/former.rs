@@ -1,4 +1,4 @@
-//! Documents that have left their paths: copies of them are refused, and nothing of them comes back.
+//! Tests that stale copies of deleted or renamed documents are refused and cannot recreate their content.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use super::*;
 use crate::cluster::eventually;
 
 const ELSEWHERE: &str = "rooms/lab/documents/notes/elsewhere";
-/// Client number of an editor. Numbers below 1,000 identify no document.
+/// Yjs client id of an editor. Ids below 1,000 are not used to recognize a document.
 const EDITOR: u64 = 7_000;
 
-/// As [`lab`], once the room remembers documents that leave their paths.
+/// Calls [`lab`], then waits for the feature level at which rooms remember deleted and renamed documents.
 async fn remembering_lab() -> (Cluster, Caller) {
     let (cluster, ada) = lab().await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
@@ -20,20 +20,20 @@ async fn remembering_lab() -> (Cluster, Caller) {
 }
 
 impl Caller {
-    /// Appends to a text as a program without Yjs does.
+    /// Appends text with `EditText`, as a client without Yjs does.
     async fn append_text(&self, document: &str, text: &str) {
         let edits = vec![v1::TextEdit { insert: text.into(), ..Default::default() }];
         let request = v1::EditTextRequest { name: document.into(), root: TEXT.into(), edits, ..Default::default() };
         self.documents().edit_text(self.request(request)).await.unwrap();
     }
 
-    /// Opens a document as an editor that comes back with its copy.
+    /// Opens a document as an editor that reconnects with a local copy.
     async fn open_with_copy(&self, document: &str, copy: &Replica) -> Result<Opened, Status> {
         let state_vector = copy.state_vector();
         self.open_document(v1::OpenDocumentRequest { name: document.into(), state_vector, ..Default::default() }).await
     }
 
-    /// Opens a document as a program that had it open up to this revision.
+    /// Opens a document as a client that resumes after `after_revision`.
     async fn resume_document(&self, document: &str, after_revision: u64) -> Result<Opened, Status> {
         let request = v1::OpenDocumentRequest { name: document.into(), after_revision, ..Default::default() };
         self.open_document(request).await
@@ -79,7 +79,7 @@ async fn programs_edit_a_document_of_a_new_room_as_another_client() {
     ada.create_room("lab").await.unwrap();
     ada.append_text(NOTES, "new").await;
     assert!(!have_common_client(&copy, &ada.read_document(NOTES).await));
-    // The documents of a deleted room are remembered while it is removed.
+    // A deleted room's documents are recorded as former documents while the room is being removed.
     let refused = async {
         while ada.open_with_copy(NOTES, &copy).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -126,7 +126,7 @@ async fn a_program_resumes_only_in_the_document_that_it_followed() {
     assert_eq!(refusal(ada.resume_document(NOTES, cursor).await), ErrorReason::DocumentNotFound);
     assert!(ada.resume_document(NOTES, first).await.is_ok());
 
-    // The document that comes back is older than both cursors.
+    // The document that returns to the path is older than both cursors.
     ada.delete_document(NOTES).await.unwrap();
     ada.rename(ELSEWHERE, NOTES).await.unwrap();
     assert_eq!(refusal(ada.resume_document(NOTES, first).await), ErrorReason::DocumentNotFound);

@@ -1,13 +1,13 @@
-//! Bytes that were made to harm a host.
+//! Tests that malformed and malicious Yjs input cannot harm a host.
 
 use conclave_proto::v1::{self, ErrorReason};
 
 use super::{NOTES, TEXT, lab, replica};
 use crate::calls::refusal;
 
-/// One insertion of client 1 into the root `text`, whose content is the given bytes.
+/// Encodes an update in which client 1 inserts `content` into the root type `text`.
 fn inserting(content: &[u8]) -> Vec<u8> {
-    // One section of one block; an `Any` without neighbours, its parent a root by name.
+    // One client with one block: an `Any` item with no neighbours, whose parent is a named root type.
     let mut update = vec![1, 1, 1, 0, 0x08, 1, 4];
     update.extend_from_slice(b"text");
     update.extend_from_slice(content);
@@ -15,7 +15,7 @@ fn inserting(content: &[u8]) -> Vec<u8> {
     update
 }
 
-/// Arrays, each in the one before.
+/// Encodes an update with arrays nested to `depth`.
 fn nested(depth: usize) -> Vec<u8> {
     let mut content = vec![1];
     content.extend([117, 1].repeat(depth));
@@ -84,7 +84,7 @@ async fn a_mutated_update_is_refused_or_harmless() {
         for flip in [0x01, 0x80, 0xff] {
             let mut mutated = valid.to_vec();
             mutated[at] ^= flip;
-            // Into a document of its own, so that one that is accepted does not hide the next.
+            // Push each mutation to its own document, so that an accepted one does not mask the next.
             let document = format!("rooms/lab/documents/mutated/{at}-{flip}");
             let _ = ada.push(&document, mutated).await;
         }

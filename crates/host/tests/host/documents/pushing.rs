@@ -1,4 +1,4 @@
-//! What may be pushed, and what is answered.
+//! Tests which document updates are accepted and how they are answered.
 
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;

@@ -1,4 +1,4 @@
-//! Documents of any size are read as JSON: page by page, or the value at a pointer.
+//! Tests reading documents of any size as JSON, in pages or by JSON Pointer.
 
 use conclave_proto::status::metadata_of;
 use conclave_types::limits::MAX_JSON_BYTES;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// What a client takes in one message unless it is told otherwise.
+/// Default maximum message size of a gRPC client.
 const STOCK_MESSAGE_BYTES: usize = 4 << 20;
 
 impl Caller {
@@ -20,7 +20,7 @@ impl Caller {
         Ok(serde_json::from_str(&self.read(request).await?.json).unwrap())
     }
 
-    /// Reads the rest of the pages, and how many those are.
+    /// Reads the remaining pages. Returns the complete JSON and the number of pages read.
     async fn read_on(&self, mut request: v1::DescribeDocumentRequest, mut json: String) -> (String, u32) {
         let mut pages = 0;
         while !request.page_token.is_empty() {
@@ -64,7 +64,7 @@ async fn pages_are_of_one_state_whatever_is_written_and_read_meanwhile() {
     assert!(page.json.len() <= 1_024);
     request.page_token = page.next_page_token;
     ada.push(NOTES, author.insert(TEXT, 0, "later ").unwrap()).await.unwrap();
-    // Another reader's pages take the place of the JSON that the host keeps.
+    // Another reader's request evicts the JSON that the host has cached.
     let other = ada.read(first_page(2_048)).await.unwrap();
     let (json, pages) = ada.read_on(request, page.json).await;
     assert_eq!((json, pages), (expected, 7));

@@ -1,4 +1,4 @@
-//! Versions: what was saved is read, compared and restored as it was, beside those who go on editing.
+//! Tests that saved document versions can be read, compared and restored while clients keep editing.
 
 use std::time::Duration;
 
@@ -120,7 +120,7 @@ async fn a_restoration_is_an_edit_beside_those_of_others() {
     let mut reader = replica(3);
     opened.until_live(&mut reader).await;
 
-    // Both type while it is restored, and have not heard of it.
+    // Both clients type concurrently with the restore, before they receive it.
     let typed = [one.insert(TEXT, 23, "One.").unwrap(), two.insert(TEXT, 23, "Two.").unwrap()];
     let restored = ada.restore(Target::Version(saved), "r1").await.unwrap();
     for update in typed {
@@ -135,7 +135,7 @@ async fn a_restoration_is_an_edit_beside_those_of_others() {
     let again = ada.restore(Target::Version(saved), "r1").await.unwrap();
     assert_eq!(again, restored, "the same request does nothing more to what was typed since");
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), one.text(TEXT));
-    // What was there before is there again.
+    // Restoring `previous_version` undoes the first restore.
     ada.restore(Target::Version(restored.previous_version), "").await.unwrap();
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), "Nonsense.\nSecond line.\n");
     let same = ada.restore(Target::Version(restored.previous_version), "").await.unwrap();
@@ -186,7 +186,7 @@ async fn versions_outlive_the_host_that_made_them() {
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut author = replica(1);
     let mut saved = Vec::new();
-    // Enough for several compactions on each replica, with versions between them.
+    // Write enough for several document compactions on each replica, with versions between them.
     for letter in ["a", "b", "c", "d", "e", "f"] {
         for _ in 0..3 {
             ada.push(NOTES, author.insert(TEXT, 0, &letter.repeat(30_000)).unwrap()).await.unwrap();

@@ -1,4 +1,4 @@
-//! Documents that sessions have open, and that a room's followers see.
+//! Tests document events in document subscriptions and in room subscriptions.
 
 use bytes::{Bytes, BytesMut};
 use conclave_document::Replica;
@@ -21,7 +21,7 @@ fn push(path: &str, update: impl Into<Bytes>) -> Asked {
     Asked::PushUpdate(v1::PushUpdateRequest { name: name(path), update: update.into(), ..Default::default() })
 }
 
-/// The revision of a push, whose reply must be next.
+/// Reads the reply to a push, which must be the next frame, and returns its revision.
 async fn pushed(stream: &mut Stream, sequence: u64) -> u64 {
     match stream.reply(sequence).await {
         Body::PushUpdate(response) => response.revision,
@@ -29,7 +29,7 @@ async fn pushed(stream: &mut Stream, sequence: u64) -> u64 {
     }
 }
 
-/// Merges what events bring, parts put together.
+/// Applies document events to a Yjs replica, reassembling updates that come in parts.
 struct Merging {
     replica: Replica,
     parts: BytesMut,
@@ -62,7 +62,7 @@ impl Merging {
     }
 }
 
-/// Pushes texts that fill the document, and waits for each few.
+/// Pushes one text insertion of size `bytes` per sequence number, and waits for each reply.
 async fn write(stream: &mut Stream, author: &mut Replica, sequences: std::ops::RangeInclusive<u64>, bytes: usize) {
     for sequence in sequences {
         let update = author.insert(TEXT, 0, &"x".repeat(bytes)).expect("an update");
@@ -81,14 +81,14 @@ async fn a_slow_reader_of_a_document_comes_to_the_same_text() {
     let mut merging = [Merging::new(), Merging::new()];
     slow.follow(1, 1, &name(PLAN), 0).await;
     quick.follow(1, 1, &name(PLAN), 0).await;
-    // More than the ring of a channel and all buffers on the way hold; one of them in parts.
+    // Write more than the channel's ring buffer and all transport buffers hold. One update is split into parts.
     write(&mut author_stream, &mut author, 1..=1, 400_000).await;
     write(&mut author_stream, &mut author, 2..=300, 30_000).await;
     for (stream, merging) in [&mut quick, &mut slow].into_iter().zip(&mut merging) {
         while !merging.has(&author) {
             match stream.next().await.unwrap().body.unwrap() {
                 Body::EventBatch(batch) => merging.take(batch.events().unwrap()),
-                // No gap either: what was missed comes from storage.
+                // No gap marker is expected either: missed updates are read from storage.
                 other => panic!("{other:?}"),
             }
         }
@@ -125,7 +125,7 @@ async fn a_room_is_caught_up_with_through_a_documents_base() {
     }
 }
 
-/// As the test's author made it.
+/// Recreates the first update of the test's author.
 fn first_update() -> Bytes {
     Replica::new(YjsClient(1)).insert(TEXT, 0, "begin").unwrap()
 }
@@ -157,7 +157,7 @@ async fn an_open_document_stays_open_when_it_is_renamed_and_ends_when_it_is_dele
     let deleted = loop {
         match own.next().await.unwrap() {
             v1::ServerFrame { revision, body: Some(Body::DeleteDocument(_)), .. } => break revision,
-            // Told before the reply of its revision.
+            // The event arrives before the reply with the same revision.
             frame => assert_eq!((frame.reply_to, frame.subscription), (0, 1), "{frame:?}"),
         }
     };
@@ -166,7 +166,7 @@ async fn an_open_document_stays_open_when_it_is_renamed_and_ends_when_it_is_dele
     assert_eq!(change.kind(), Happened::Deleted);
     assert_eq!(other.ended(9).await, ErrorReason::DocumentNotFound);
 
-    // The number is free again.
+    // The subscription number can be reused.
     let subscribe = v1::Subscribe { resource: name("notes/done"), create: Some(false), ..Default::default() };
     other.ask_of(5, 9, Asked::Subscribe(subscribe));
     assert_eq!(other.refused(5).await, ErrorReason::DocumentNotFound);

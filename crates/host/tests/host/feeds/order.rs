@@ -1,4 +1,4 @@
-//! Subscriptions of a session, and the order between events and replies.
+//! Tests session subscriptions and the ordering of events and replies.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ async fn every_event_comes_before_the_reply_of_its_revision() {
     const POSTS: u64 = 400;
     let others = tokio::spawn(async move { other.post_many(1..=POSTS, 3_500).await });
     for sequence in 3..3 + POSTS {
-        // Reads between the posts: they see what was written a moment ago.
+        // Interleave reads with the posts; the reads see very recent writes.
         own.ask(sequence, if sequence % 8 == 0 { get_room() } else { post("mine") });
     }
     let (mut seen, mut replies) = ([BTreeSet::new(), BTreeSet::new()], Vec::new());
@@ -92,10 +92,10 @@ async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
     own.follow(1, 1, LOG, 0).await;
-    // More than waits for a connection, and less than a channel keeps.
+    // Post more than the connection buffers, but less than the channel's ring buffer holds.
     let others = other.post_many(1..=900, 3_500).await;
     own.ask(2, post("mine"));
-    // Somebody else has it before the follower reads anything.
+    // Wait until another session sees the post, before the subscriber reads anything.
     let mut reader = ada.begin("lab").await.unwrap();
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.is_empty() {
         reader.events_until(1, others.last().unwrap() + 1).await;
@@ -114,7 +114,7 @@ async fn a_kept_outcome_waits_for_the_subscriptions_that_are_taken_up_again() {
     let revision = own.posted(1).await;
     let later = other.post_many(901..=910, 10).await;
 
-    // As a gateway does that lost the reply together with the host.
+    // Resume and resend, as a gateway does after it lost the host and the reply.
     let mut resumed = ada.resume("lab", own.token(), 1).await.unwrap();
     resumed.ask_of(0, 1, subscribe(LOG, others[0]));
     resumed.ask_of(0, 2, subscribe(LAB, others[0]));
@@ -160,13 +160,13 @@ async fn a_client_that_reads_late_gets_its_reply_behind_a_subscription_that_is_t
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
-    // More than finds places: the reply waits for a client that does not read, and other frames behind it.
+    // Post more than the event permits allow, so the reply and later frames wait until the client reads.
     let others = other.post_many(1..=900, 3_500).await;
     session.ask_of(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
     session.ask(3, post("mine too"));
-    // Somebody else has both before the session reads anything.
+    // Wait until another session sees both posts, before this session reads anything.
     let mut reader = ada.begin("lab").await.unwrap();
     let upto = others.last().unwrap() + 2;
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.len() < 2 {
@@ -214,7 +214,7 @@ async fn a_subscription_that_cannot_begin_is_refused_and_its_number_stays_free()
     session.ask_of(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
-    // Taken up again by a gateway: only a failure is told.
+    // A subscription resumed by a gateway gets a response only if it fails.
     session.ask_of(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
     session.ask_of(0, 2, subscribe(LOG, 0));

@@ -1,4 +1,4 @@
-//! A room's transcript: what followers are told live, and what storage tells those who come later, is the same.
+//! Tests that a room's live events match the history that later subscribers read from storage.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ struct Author {
 }
 
 impl Author {
-    /// Something at random, and the frame for it.
+    /// Picks a random operation and returns its frame.
     fn step(&mut self, random: &mut impl FnMut(u64) -> u64) -> Asked {
         let known = self.documents.keys().nth(random(self.documents.len().max(1) as u64) as usize).cloned();
         match (random(10), known) {
@@ -64,15 +64,15 @@ pub fn name(path: &str) -> String {
     format!("{LAB}/documents/{path}")
 }
 
-/// What remains of a transcript for somebody who reads it later: the newest state of each queue, and nothing of what was
-/// in documents that are gone.
+/// Reduces live events to what a later reader gets from storage: only the latest state of each queue, and no updates of
+/// deleted documents.
 fn as_history(events: &[v1::Event]) -> Vec<v1::Event> {
     let mut history: Vec<v1::Event> = Vec::new();
     for event in events {
         match &event.kind {
             Some(Kind::QueueChange(_)) => {
                 history.retain(|earlier| !matches!(earlier.kind, Some(Kind::QueueChange(_))));
-                // Storage knows the sizes, not who changed them when.
+                // Storage keeps a queue's sizes, but not the participant or time of the change.
                 history.push(v1::Event { revision: event.revision, kind: event.kind.clone(), ..Default::default() });
             }
             Some(Kind::ParticipantSnapshot(_)) => {}
@@ -91,7 +91,7 @@ fn as_history(events: &[v1::Event]) -> Vec<v1::Event> {
             }
         }
     }
-    // A path is never used twice here.
+    // This test never reuses a path.
     history.retain(|event| match &event.kind {
         Some(Kind::DocumentUpdate(update)) => !gone.contains(&update.document),
         _ => true,
@@ -123,7 +123,7 @@ async fn live_transcript(mut reader: Stream, upto: u64) -> Vec<v1::Event> {
     reader.events_until(1, upto).await
 }
 
-/// Numbers below a bound that look random, the same for the same seed.
+/// Returns a seeded pseudo-random generator of numbers below a given bound.
 fn random(mut state: u64) -> impl FnMut(u64) -> u64 {
     move |below| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -153,7 +153,7 @@ async fn the_transcript_of_a_room_is_its_history_from_wherever_one_begins() {
     }
 }
 
-/// Does things at random and returns the revision of each.
+/// Performs random operations and returns the revision of each.
 async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64> {
     let mut author = Author::default();
     let mut revisions = Vec::new();

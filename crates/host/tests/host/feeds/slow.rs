@@ -1,4 +1,4 @@
-//! Followers that read slowly, or not at all.
+//! Tests subscribers that read slowly or not at all.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::{LAB, LOG, revisions};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
-/// More than the ring of a channel and all buffers on the way hold.
+/// More messages than the channel's ring buffer and all transport buffers can hold.
 const MANY: u64 = 12_000;
 const BODY_BYTES: usize = 1 << 10;
 
@@ -35,7 +35,7 @@ async fn who_reads_late_gets_everything_once_and_holds_nobody_up() {
     assert!(log == posted && room == posted, "{}", differences(&log, &room, &posted));
 }
 
-/// The first places where what was seen is not what was posted; all of it would be too long to print.
+/// Describes the first differences between received and posted revisions; the full lists are too long to print.
 fn differences(log: &[u64], room: &[u64], posted: &[u64]) -> String {
     let first = |seen: &[u64]| seen.iter().zip(posted).find(|(seen, posted)| seen != posted).map(|(a, b)| (*a, *b));
     format!("(seen, posted) first differ at {:?} in the log and {:?} in the room", first(log), first(room))
@@ -89,7 +89,7 @@ async fn what_retention_removed_is_told_by_a_gap() {
     }
     assert_eq!(kept, posted[40..]);
 
-    // The room's followers are told as well.
+    // Subscribers of the whole room get the gap marker too.
     let mut reader = ada.begin("lab").await.unwrap();
     reader.ask_of(1, 1, super::subscribe(LAB, posted[4]));
     let frames = [reader.next().await.unwrap(), reader.next().await.unwrap()];

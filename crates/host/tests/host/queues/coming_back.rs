@@ -1,4 +1,4 @@
-//! Dead letters: why they died, what was tried, and how they come back.
+//! Tests dead letters: their reason, their delivery history, and moving them back.
 
 use conclave_auth::{Claims, QueueRights, Queues, Rights};
 use conclave_proto::v1::dead_letter::Reason;
@@ -8,7 +8,7 @@ use conclave_proto::v1::{self, ErrorReason};
 use super::*;
 use crate::calls::{bodies, ids, refusal};
 
-/// (attempt, consumer, kind, reason) of each failure.
+/// Returns the attempt, consumer, kind and reason of each failed delivery.
 fn story(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
     let told = |failure: &v1::FailedDelivery| failure.kind();
     dead.failures.iter().map(|failure| (failure.attempt, &*failure.consumer, told(failure), &*failure.reason)).collect()
@@ -108,7 +108,7 @@ async fn dead_letters_go_back_to_where_they_died_and_are_tried_anew() {
         assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
-    // Nothing of a queue without dead letters goes anywhere by itself.
+    // Items that are not dead letters have no default destination to move to.
     ada.send(batch(JOBS, vec![item("alive")])).await.unwrap();
     let moved = ada.move_items(JOBS, "").await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (0, 1));
@@ -128,7 +128,7 @@ async fn a_receiver_of_dead_letters_is_woken_by_one() {
     let taken = ada.take_one("ada").await;
     ada.nack(reject(&taken, "no use")).await.unwrap();
     assert_eq!(bodies(&waiting.received(1).await), ["poison"]);
-    // And one of the queue it came from by its return.
+    // A receiver on the source queue is woken when the dead letter is moved back.
     waiting.ask(3, crate::calls::receive(JOBS, LONG, LONG_LEASE));
     waiting.settle(4, JOBS).await;
     ada.send(batch(DEAD, vec![item("of nobody")])).await.unwrap();
@@ -139,7 +139,7 @@ async fn a_receiver_of_dead_letters_is_woken_by_one() {
     assert_eq!(bodies(&waiting.received(3).await), ["poison"]);
 }
 
-/// The dead letter that a session holds, as anybody may name it.
+/// Lists the leased dead letters as deliveries, so that any caller can settle them.
 async fn waiting_letter(ada: &Caller) -> Vec<v1::Delivery> {
     let state = v1::ItemState::Leased.into();
     let leased = ada.look(v1::ListItemsRequest { parent: DEAD.into(), state, ..Default::default() }).await.unwrap();
@@ -161,7 +161,7 @@ async fn nobody_buries_where_it_may_not_send() {
     assert_eq!(session.refused(1).await, ErrorReason::ScopeMissing);
     assert_eq!(refusal(guest.move_items(JOBS, OTHER).await), ErrorReason::ScopeMissing);
     guest.update_queue(JOBS, v1::QueueSettings { max_attempts: Some(1), ..buried("") }).await.unwrap();
-    // Its own dead letters it has, also without a right to their queue.
+    // The queue's default dead-letter queue works without permission to send to it.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     let taken = guest.take_one("guest").await;
     guest.nack(nack(&taken)).await.unwrap();

@@ -35,7 +35,7 @@ impl Caller {
         Consuming::begin(self.queues().consume_items(request).await.unwrap().into_inner()).await.unwrap()
     }
 
-    /// Crashes the worker. Its gateway reports that.
+    /// Simulates a worker crash that its gateway reports.
     async fn crash(&self, stream: &str, consuming: Consuming) {
         drop(consuming);
         let request = ReportDisconnectRequest { parent: JOBS.into(), consumer: WORKER.into() };
@@ -43,7 +43,7 @@ impl Caller {
     }
 
     /// Restarts a worker after each crash until the queue is empty. Returns the processed bodies in order, and the
-    /// number of crashes of each deadly body.
+    /// number of crashes that each poison item caused.
     async fn empty_queue(&self, window: u32) -> (Vec<String>, BTreeMap<String, u32>) {
         let (mut done, mut crashes) = (Vec::new(), BTreeMap::new());
         for start in 0..100 {
@@ -111,7 +111,7 @@ async fn only_deadly_items_become_dead_letters() {
     let (mut done, crashes) = ada.empty_queue(10).await;
     done.sort_by_key(|body| body.parse::<u32>().unwrap());
     assert_eq!(done, ["1", "2", "4", "5", "6", "7", "9", "10"]);
-    // The first crash is a shared loss: the worker held other items too.
+    // The first crash is not blamed on one item, because the worker held other items too.
     assert_eq!(crashes, BTreeMap::from([("deadly 3".to_owned(), 2), ("deadly 8".to_owned(), 1)]));
     let dead: Vec<_> = ada.dead().await.into_iter().map(|(body, _)| body).collect();
     assert_eq!(dead, ["deadly 3", "deadly 8"]);
@@ -222,13 +222,13 @@ async fn receive_that_takes_leaves_isolated_items_to_the_next_in_line() {
 async fn crash_of_a_worker_with_threads_costs_no_attempt() {
     let (_cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    // Leases that end within half their length of each other are one loss.
+    // Leases that expire within half a lease length of each other count as one crash.
     let lease = 3 * SHORT_LEASE;
     for thread in 1..=3 {
         let taken = ada.receive(by(WORKER, receive_request(JOBS, NO_WAIT, lease))).await.unwrap();
         assert_eq!(ids(&taken), [(thread, 1)]);
     }
-    // The worker starts again. Each thread waits until it is its turn.
+    // The worker restarts. Its threads receive the items one at a time.
     let next = async || {
         let receive = ada.receive(by(WORKER, receive_request(JOBS, LONG, LONG_LEASE)));
         let taken = timeout(PATIENCE, receive).await.expect("an item in time").unwrap();

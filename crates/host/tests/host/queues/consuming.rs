@@ -1,4 +1,4 @@
-//! Streams of deliveries: as items come, within the window, and again under the same name.
+//! Tests delivery streams: push delivery, the window limit, and reconnecting under the same consumer name.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub fn subscribe(consumer: &str, window: u32) -> v1::Subscribe {
 }
 
 impl Stream {
-    /// Begins to consume and returns what the consumer held before.
+    /// Subscribes to a queue and returns the deliveries that the consumer already held.
     pub async fn begin_consuming(
         &mut self,
         sequence: u64,
@@ -45,7 +45,7 @@ impl Stream {
         }
     }
 
-    /// So many deliveries of a subscription.
+    /// Reads exactly `count` deliveries of a subscription.
     pub async fn delivered(&mut self, subscription: u64, count: usize) -> Vec<v1::Delivery> {
         let mut delivered = Vec::new();
         while delivered.len() < count {
@@ -93,7 +93,7 @@ async fn a_consumer_never_holds_more_than_its_window() {
         held.extend(next);
         let leased = ada.queue(JOBS).await.unwrap().leased_count;
         assert!(held.len() <= WINDOW && leased <= WINDOW as u64, "{} came, {leased} are leased", held.len());
-        // One of two, so that the window is full again and again.
+        // Ack only half of the deliveries, so that the window keeps filling up.
         let settled: Vec<_> = held.drain(..held.len().div_ceil(2)).collect();
         ada.ack_all(&settled).await;
     }
@@ -124,7 +124,7 @@ async fn credit_widens_the_window_of_a_subscription() {
     session.ask_of(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert_eq!(ids(&session.delivered(3, 2).await), [(2, 1), (3, 1)]);
     session.settle(4, JOBS).await;
-    // Credit of another subscription, or of none, is nothing to this one.
+    // Credit for another subscription number, or for number 0, does not affect this subscription.
     session.ask_of(0, 4, Asked::Credit(v1::Credit { events: 9 }));
     session.ask_of(0, 0, Asked::Credit(v1::Credit { events: 9 }));
     session.settle(5, JOBS).await;
@@ -142,7 +142,7 @@ async fn credit_that_comes_right_behind_its_subscription_counts() {
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
-    // The same from a gateway that takes both up again.
+    // The same holds when a gateway resends both frames on resume.
     session.ask_of(0, 4, Asked::Subscribe(subscribe("another", 1)));
     session.ask_of(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
@@ -233,7 +233,7 @@ async fn a_consumer_holds_what_it_held_at_the_next_leader() {
     let token = session.token().clone();
     let (ada, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
-    // As a gateway does that remembers the credit.
+    // Resend the credit, as a gateway does.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
     resumed.ask_of(0, 1, Asked::Subscribe(asked));
     assert_eq!(ids(&resumed.held(1).await), ids(&of_session));
@@ -258,7 +258,7 @@ async fn a_consumer_that_goes_leaves_its_leases_to_their_end() {
     assert_eq!(back[0].id.unwrap().attempt, 2);
 }
 
-/// What its last stream was taking when it was left, behind the work of others, is not lost on the next.
+/// A lease still queued behind other writes when its stream closes must reach the consumer's next stream.
 #[tokio::test]
 async fn a_consumer_that_comes_and_goes_misses_nothing() {
     const ROUNDS: u64 = 20;
@@ -281,7 +281,7 @@ async fn a_consumer_that_comes_and_goes_misses_nothing() {
     for round in 1..=ROUNDS {
         ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
         drop(consuming);
-        // Leases outlive the test: what is lost between two streams never comes.
+        // Leases last longer than the test, so a delivery lost between two streams would never be redelivered.
         consuming = ada.consume(consume("worker", 8)).await.unwrap();
         let mut taken = std::mem::take(&mut consuming.held);
         if taken.is_empty() {
@@ -365,7 +365,7 @@ async fn consumers_of_a_room_that_is_deleted_are_told() {
     idle.take(1).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    // Either may have taken either; both wait in the end.
+    // Either consumer may have leased either item; both end up waiting.
     ada.delete_room("lab").await.unwrap();
     for consuming in [&mut idle, &mut full] {
         let end = loop {
@@ -413,13 +413,13 @@ async fn what_cannot_be_consumed_is_refused() {
         session.ask_of(sequence, 1, Asked::Subscribe(asked));
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
-    // Taken up again by a gateway: only the failure is told.
+    // A subscription resumed by a gateway gets a response only if it fails.
     session.ask_of(0, 1, Asked::Subscribe(missing));
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };
     assert_eq!((frame.reply_to, frame.subscription), (0, 1));
     assert_eq!(reason_of_frame(status), Some(ErrorReason::QueueNotFound));
-    // A missing queue is made unless that is asked for.
+    // A missing queue is created unless the request sets `create` to false.
     let made = v1::Subscribe { resource: OTHER.into(), ..subscribe("worker", 1) };
     assert!(session.begin_consuming(4, 1, made).await.is_empty());
     let made = async { while is_missing(&ada).await {} };

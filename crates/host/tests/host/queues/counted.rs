@@ -1,4 +1,4 @@
-//! What the page of metrics says of queues.
+//! Tests the queue metrics on the Prometheus endpoint.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::calls::{AckResult, refusal};
 
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
 
-/// The page of a host, fetched as Prometheus does.
+/// Fetches the first host's metrics, as Prometheus does.
 async fn page(cluster: &Cluster) -> String {
     let mut stream = TcpStream::connect(cluster.address(0)).await.unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: host\r\nconnection: close\r\n\r\n").await.unwrap();
@@ -19,14 +19,15 @@ async fn page(cluster: &Cluster) -> String {
     page
 }
 
-/// The figures of a metric by shard.
+/// Returns a metric's value for each shard.
 fn figures(page: &str, name: &str) -> Vec<u64> {
     let marks = [0, 1].map(|shard| format!("conclave_queue_{name}{{shard=\"{shard}\"}} "));
     let figure = |mark: &String| page.lines().find_map(|line| line.strip_prefix(mark.as_str()));
     marks.iter().map(|mark| figure(mark).unwrap_or_else(|| panic!("no {mark}in {page}")).parse().unwrap()).collect()
 }
 
-/// Waits until the gauges of waiting receivers, full ones and streams are so, and returns the page that says it.
+/// Waits until the gauges of waiting receivers, full receivers and streams equal `gauges`, and returns that metrics
+/// text.
 async fn page_where(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
     let looks = async {
         loop {
@@ -56,10 +57,10 @@ async fn the_page_of_metrics_counts_what_happens_to_items() {
     ada.nack(reject(&leased[3..], "no use")).await.unwrap();
     let taken = ada.receive(v1::ReceiveItemsRequest { take: true, lease: None, ..up_to(JOBS, 1) }).await.unwrap();
     assert_eq!(taken.len(), 1);
-    // Refused: nothing happened.
+    // A refused send changes no metric.
     refusal(ada.send(batch("rooms/lab/queues/jobs", Vec::new())).await);
 
-    // One that is left fills the consumer; nobody sends to the other queue.
+    // The remaining item fills the consumer's window; the other queue stays empty.
     let mut consuming = ada.consume(consume("worker", 1)).await.unwrap();
     assert_eq!(consuming.next().await.len(), 1);
     let waits = ada.clone();

@@ -1,4 +1,4 @@
-//! What was done once is not done again, however often it is asked for.
+//! Tests that a retried queue operation returns its stored result and is not applied again.
 
 use conclave_proto::v1;
 use conclave_proto::v1::server_frame::Body;
@@ -9,7 +9,8 @@ use crate::cluster::THREE_HOSTS;
 
 const MADE: &str = "rooms/lab/queues/made";
 
-/// A frame of each kind that changes a queue, for [`JOBS`] with six items of which three are leased to the session.
+/// Builds one frame of each kind that changes a queue. [`JOBS`] must hold six items, three of them leased to the
+/// session.
 fn frames(taken: &[v1::Delivery]) -> Vec<Asked> {
     let one = |at: usize| &taken[at..=at];
     let create = v1::CreateQueueRequest { name: MADE.into(), ..Default::default() };
@@ -33,7 +34,7 @@ fn frames(taken: &[v1::Delivery]) -> Vec<Asked> {
     ]
 }
 
-/// A session that holds three of six items.
+/// Sends six items and starts a session that leases three of them.
 async fn holding_three(ada: &Caller) -> (Stream, Vec<v1::Delivery>) {
     ada.send(batch(JOBS, vec![item("work"); 6])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
@@ -53,7 +54,7 @@ async fn replies(session: &mut Stream, frames: &[Asked]) -> Vec<Body> {
     replies
 }
 
-/// What a queue holds and what happened to it; a queue that is missing has nothing.
+/// Returns the sizes and totals of each test queue; `None` for a missing queue.
 async fn sizes(ada: &Caller) -> Vec<Option<v1::Queue>> {
     let mut sizes = Vec::new();
     for queue in [JOBS, OTHER, DEAD, MADE] {
@@ -85,7 +86,8 @@ fn are_the_same(outcomes: &[Body], again: &[Body]) {
     assert_eq!(outcomes.len(), again.len());
     for (outcome, again) in outcomes.iter().zip(again) {
         match (outcome, again) {
-            // The queue as it is now: it was changed since, and deleted.
+            // Compare only revisions: the reply shows the queue's current state, and it has since been changed and
+            // deleted.
             (Body::CreateQueue(first), Body::CreateQueue(again)) => assert_eq!(first.revision, again.revision),
             (Body::UpdateQueue(first), Body::UpdateQueue(again)) => assert_eq!(first.revision, again.revision),
             (first, again) => assert_eq!(first, again),

@@ -1,4 +1,4 @@
-//! Who gets what and when: states, limits, priorities, groups, and messages that were sent before.
+//! Tests what controls delivery: queue states, limits, priorities, groups and deduplication.
 
 use conclave_proto::v1::queue_settings::{Overflow, State};
 use conclave_proto::v1::{self, ErrorReason};
@@ -7,7 +7,7 @@ use conclave_types::limits::MAX_ITEM_BYTES;
 use super::*;
 use crate::calls::{Stream, bodies, ids, receive, refusal};
 
-/// A session whose receive is under way.
+/// Starts a session with a receive that is waiting for items.
 async fn waiting(caller: &Caller) -> Stream {
     let mut session = caller.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, LONG, LONG_LEASE));
@@ -54,7 +54,7 @@ async fn a_full_consumer_waits_outside_the_line_until_it_has_settled_something()
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
     let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
-    // Ada came first, and can take nothing.
+    // Ada waits first, but is at her delivery limit.
     let mut full = waiting(&ada).await;
     let mut free = waiting(&bob).await;
     ada.send(batch(JOBS, vec![item("two"), item("three")])).await.unwrap();
@@ -100,7 +100,7 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
     const RECEIVED_AT_ONCE: usize = 128;
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..plain() }).await;
 
-    // Dead letters with the most and longest failures.
+    // Create dead letters with the maximum number and size of failure records.
     ada.send(batch(JOBS, vec![item(&"x".repeat(5 << 10)); RECEIVED_AT_ONCE])).await.unwrap();
     let consumer = "c".repeat(128);
     for _ in 0..8 {
@@ -113,7 +113,7 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
     let failures = |delivery: &v1::Delivery| delivery.dead_letter.as_ref().map_or(0, |dead| dead.failures.len());
     assert_eq!(dead.iter().map(failures).collect::<Vec<_>>(), [8; RECEIVED_AT_ONCE]);
 
-    // More than 4 MiB of the largest items.
+    // Send more than 4 MiB of items of maximum size.
     let mut left = 20;
     for _ in 0..2 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(MAX_ITEM_BYTES)); 10])).await.unwrap();
@@ -133,7 +133,7 @@ async fn priority_goes_before_age() {
     let first = ada.receive(up_to(JOBS, 2)).await.unwrap();
     assert_eq!(bodies(&first), ["c", "b"]);
     ada.send(batch(JOBS, vec![of(9, "e"), of(0, "f")])).await.unwrap();
-    // What comes back stands where it stood.
+    // A nacked item returns to its original position.
     ada.nack(nack(&first[1..])).await.unwrap();
     assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["e", "b", "d", "a", "f"]);
 }
@@ -151,13 +151,13 @@ async fn items_of_a_group_go_one_after_the_other_whoever_takes_them() {
     ada.ack_all(&of_ada[..1]).await;
     let of_bob = waiting.received(1).await;
     assert_eq!(bodies(&of_bob), ["g2"]);
-    // Given back, it is still its group's first, also while it waits.
+    // A nacked item stays first in its group, even during its delay.
     let later = v1::NackDeliveriesRequest { delay: milliseconds(300), ..nack(&of_bob) };
     bob.nack(later).await.unwrap();
     assert!(ada.receive(up_to(JOBS, 10)).await.unwrap().is_empty());
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&again), bodies(&again)), (vec![(2, 2)], vec!["g2"]));
-    // A dead one holds up nobody.
+    // A dead-lettered item no longer blocks its group.
     ada.nack(reject(&again, "no use")).await.unwrap();
     assert_eq!(bodies(&bob.receive(up_to(JOBS, 10)).await.unwrap()), ["g3"]);
 }
@@ -177,7 +177,7 @@ async fn a_message_that_was_sent_before_is_left_out_and_told() {
     let sent = session.sent(1).await;
     assert_eq!((sent.first_item, sent.duplicates), (4, vec![1]));
 
-    // Also when the first has been settled long since, as long as the queue remembers.
+    // Duplicates are detected even after the original was acked, within the deduplication window.
     let all = ada.receive(up_to(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&all), ["m", "n", "plain", "plain"]);
     ada.ack_all(&all).await;
@@ -201,7 +201,7 @@ async fn a_full_queue_refuses_or_drops_its_oldest() {
     ada.send(batch(JOBS, vec![item("new")])).await.unwrap();
     assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().dropped, 1);
-    // What is leased does not go.
+    // Leased items are never dropped to make space.
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("newest")])).await), ErrorReason::QueueFull);
     let by_bytes = v1::QueueSettings { max_items: Some(100), max_bytes: Some(30), ..plain() };
     ada.update_queue(JOBS, by_bytes).await.unwrap();

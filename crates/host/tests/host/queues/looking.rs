@@ -1,4 +1,4 @@
-//! Looking at a queue without taking anything.
+//! Tests listing a queue's items and statistics without receiving anything.
 
 use conclave_proto::v1::{self, ErrorReason, ItemState};
 use conclave_types::FeatureLevel;
@@ -7,7 +7,7 @@ use super::*;
 use crate::calls::{ids, refusal};
 use crate::cluster::eventually;
 
-/// All items of a state, a page of so many at a time.
+/// Lists all items in a state, in pages of `page_size`.
 async fn pages(caller: &Caller, state: ItemState, page_size: u32) -> Vec<Vec<v1::QueueItem>> {
     let mut pages = Vec::new();
     let mut page_token = String::new();
@@ -33,7 +33,7 @@ async fn items_are_listed_without_error_while_they_are_acknowledged() {
     let (_cluster, ada) = with_queue(plain()).await;
     let work = async {
         for _ in 0..100 {
-            // With a priority, an item has a record of its own, which a list reads after it has found the item's number.
+            // An item with a priority has its own record, which a listing reads after it has found the item's number.
             ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }; 100])).await.unwrap();
             let held = ada.receive(by("worker", up_to(JOBS, 100))).await.unwrap();
             ada.ack_all(&held).await;
@@ -149,7 +149,7 @@ async fn a_page_token_is_one_that_a_list_returned() {
         let request = v1::ListItemsRequest { parent: JOBS.into(), page_token: page_token.into(), ..Default::default() };
         assert_eq!(refusal(ada.look(request).await), ErrorReason::FieldInvalid, "{page_token}");
     }
-    // Any other position is a position: nobody is harmed by asking.
+    // Any well-formed token is accepted as a position, which is harmless.
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     for page_token in ["00", "ff", "ffffffffffffffffff"] {
         for state in [ItemState::Ready, ItemState::Leased, ItemState::Delayed, ItemState::Grouped] {
@@ -187,7 +187,7 @@ async fn a_queue_tells_its_age_rates_and_consumers() {
     for _ in 0..25 {
         cluster.clock(0).advance(Duration::from_secs(1));
         let stats = ada.stats(JOBS).await.unwrap();
-        // The highest of each: what happened may lie in two stretches of time.
+        // Take the maximum of each rate, because the operations may span two measurement intervals.
         rates.sent_rate = rates.sent_rate.max(stats.sent_rate);
         rates.oldest_age = stats.oldest_age;
         assert!(stats.delivered_rate <= 0.4 && stats.acked_rate <= 0.2, "{stats:?}");

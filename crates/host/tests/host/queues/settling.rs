@@ -1,4 +1,4 @@
-//! What becomes of a delivery: given back, extended, taken for good, or settled too late.
+//! Tests how deliveries are settled: nacks, lease extensions, at-most-once receives, and late acks.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use futures::future::join_all;
 use super::*;
 use crate::calls::{bodies, ids, refusal};
 
-/// What a test's clock and the host's may differ by.
+/// Allowed difference between the test's clock and the host's.
 const CLOCK_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn an_item_outlives_its_time_nowhere() {
     let held = ada.take_one("ada").await;
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
     assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["stays"]);
-    // Whoever holds it may finish it; given back, it is gone.
+    // The consumer may still settle an expired item that it holds; a nack then deletes the item.
     assert_eq!(ada.nack(nack(&held)).await.unwrap(), [AckResult::Acked]);
     assert!(ada.receive(up_to(JOBS, 10)).await.unwrap().is_empty());
     let queue = ada.queue(JOBS).await.unwrap();

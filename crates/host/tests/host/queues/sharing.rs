@@ -1,4 +1,4 @@
-//! Who of many consumers gets what: nobody what another holds, and everybody a share.
+//! Tests that consumers share a queue fairly and never receive each other's deliveries.
 
 use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::status::reason_of_frame;
@@ -33,7 +33,7 @@ async fn workers_with_one_token_are_not_given_each_others_jobs() {
         assert!(held.is_empty());
         assert_eq!(ids(&session.delivered(subscription, 1).await), [(4 + subscription, 1)]);
     }
-    // What is received by a call is nobody's window.
+    // Deliveries from unary receives count against no stream's window.
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     assert_eq!(ada.receive(up_to(JOBS, 7)).await.unwrap().len(), 7);
     assert_eq!(ids(&ada.consume(consume("", 2)).await.unwrap().take(1).await), [(14, 1)]);
@@ -79,7 +79,7 @@ async fn a_newer_stream_of_a_consumer_ends_the_older() {
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };
     assert_eq!((frame.subscription, reason_of_frame(status)), (1, Some(ErrorReason::Superseded)));
-    // The session itself goes on, and may begin again.
+    // The session stays open and may subscribe again.
     assert_eq!(ids(&session.begin_consuming(2, 1, subscribe("worker", 2)).await), ids(&taken));
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ids(&namesake.next().await), [(4, 1)], "nobody has ended it");
@@ -128,7 +128,7 @@ async fn what_a_named_consumer_received_by_calls_is_its_own_on_a_stream() {
     ada.ack_all(&consuming.held).await;
     assert_eq!(ids(&consuming.take(4).await), [(5, 1), (6, 1), (7, 1), (8, 1)], "and is full again");
 
-    // Nobody's who named none, whatever a stream calls itself.
+    // Deliveries of unnamed receives belong to no stream, even one named after the participant.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..up_to(JOBS, 1) };
     assert_eq!(ada.receive(unnamed).await.unwrap().len() + ada.receive(up_to(JOBS, 1)).await.unwrap().len(), 2);

@@ -1,12 +1,12 @@
-//! A room's history after a revision, merged from what storage holds by kind.
+//! Reads a room's history after a revision by merging the stored records of each kind.
 //!
-//! One history reaches up to the revision that the room has when it begins. Its sources are the log of messages, the
-//! changes of documents' names, the newest state of each queue, and the updates of each document; whichever has the
-//! lowest next revision is read on. Each step reads from one view of the store, so a compaction cannot fall between a
-//! document's header and its updates; between steps nothing is held but positions and a little that was read ahead.
+//! A history ends at the revision that the room had when it was started. It merges four sources by revision: the
+//! message log, the changes of document names, the latest state of each queue, and the updates of each document. Each
+//! step reads from one view of the store, so a document compaction cannot happen between reading a header and its
+//! updates. Between steps only positions and a small read-ahead buffer are held.
 //!
-//! Cost: once a history, a look at each document and queue of the room; then a read for each 64 updates of
-//! a document, or for each update where those of very many documents alternate.
+//! Cost: one initial read of each document and queue of the room; then one read per 64 updates of a document, or one
+//! per update if the updates of very many documents are interleaved.
 
 mod documents;
 
@@ -33,11 +33,11 @@ use crate::shard::tables::EngineTables;
 use documents::Documents;
 
 pub struct History {
-    /// What the room had when this began.
+    /// The room's revision when this history was started.
     upto: Revision,
-    /// Everything up to here was put in the backlog.
+    /// All events up to this revision were added to the backlog.
     read_to: Revision,
-    /// Changes of documents' names up to here are forgotten, and nobody was told yet.
+    /// Revision up to which document name changes were trimmed, if that gap is not yet reported to the subscriber.
     forgotten: Option<Revision>,
     messages: Option<Messages>,
     changes: VecDeque<StoredDocumentChange>,
@@ -47,11 +47,12 @@ pub struct History {
 
 struct Messages {
     waiting: VecDeque<StoredMessage>,
-    /// Messages up to here were read.
+    /// Messages up to this revision were read.
     read_to: Revision,
 }
 
-/// Whose turn it is. In this order within a revision: a document is made before it is updated.
+/// The source of the next event. Variant order breaks ties within a revision: a document is created before it is
+/// updated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
     Change,
@@ -81,7 +82,7 @@ impl View<'_> {
 }
 
 impl History {
-    /// The history after a revision, as far as it reaches now.
+    /// Starts reading the history from `after` to the room's current revision.
     pub fn begin(at: &FeedPlace, topics: &Topics, after: Revision) -> Result<History, Fault> {
         let view = View::of(at);
         let (tables, group, room) = (view.tables(), view.group(), at.room);
@@ -110,7 +111,7 @@ impl History {
         Ok(history)
     }
 
-    /// Everything up to here was put in the backlog.
+    /// Returns the revision up to which all events were added to the backlog.
     pub fn read_to(&self) -> Revision {
         self.read_to
     }
@@ -138,13 +139,13 @@ impl History {
         }
     }
 
-    /// What is gone between what was sent and what follows.
+    /// Queues a gap marker for the trimmed events up to revision `to`.
     fn tell_gap(&self, to: Revision, backlog: &mut Backlog) {
         let gap = v1::Gap { from_revision: self.read_to.0, to_revision: to.0, dropped_count: 0 };
         backlog.push_gap(Revision(self.read_to.0 + 1), gap);
     }
 
-    /// Reads messages when none wait. Behind the last there may be others by now; they are beyond this history.
+    /// Refills the message buffer if it is empty. Messages posted after this history's end are not needed.
     fn read_messages(&mut self, view: &View<'_>, backlog: &mut Backlog) -> Result<(), Fault> {
         let Some(messages) = self.messages.as_mut().filter(|messages| messages.waiting.is_empty()) else {
             return Ok(());
@@ -163,7 +164,7 @@ impl History {
         Ok(())
     }
 
-    /// The lowest next revision, and whose it is. A document may turn out to have nothing there.
+    /// Returns the lowest next revision and its source. A document may turn out to have no update at that revision.
     fn turn(&self) -> Option<(Revision, Turn)> {
         let change = self.changes.front().map(|change| (change.revision, Turn::Change));
         let document = self.documents.next().map(|(revision, document)| (revision, Turn::Document(document)));

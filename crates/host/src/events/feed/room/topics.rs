@@ -1,4 +1,4 @@
-//! What a follower of a room wants to know, and may.
+//! Selects the room topics that a subscriber requested and is allowed to see.
 
 use conclave_auth::Claims;
 use conclave_proto::v1::Topic;
@@ -9,7 +9,7 @@ use crate::scope;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Topics {
-    /// Those whose paths the claims hold.
+    /// True to include events of the documents whose paths the claims allow.
     pub documents: bool,
     pub messages: bool,
     pub queues: bool,
@@ -17,7 +17,7 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// The topics that were named, each of which needs its scope; of none, all that the claims allow.
+    /// Selects the named topics, checking the scope of each. If none is named, selects all that the claims allow.
     pub fn of(claims: &Claims, named: &[Topic]) -> Result<Topics, Fault> {
         if named.is_empty() {
             return Ok(Topics {
@@ -52,7 +52,7 @@ impl Topics {
         Ok(topics)
     }
 
-    /// Parses what a request names.
+    /// Parses the topic numbers of a request.
     pub fn named(topics: &[i32]) -> Result<Vec<Topic>, Fault> {
         let topic = |topic: &i32| {
             Topic::try_from(*topic).map_err(|_| Fault::field_invalid("topics", "holds a value that is not a Topic"))
@@ -60,7 +60,7 @@ impl Topics {
         topics.iter().map(topic).collect()
     }
 
-    /// Whether an event of the room's channel is for this follower. Participants have their own channel.
+    /// True if this subscriber should receive an event of the room's channel. Participants have their own channel.
     pub fn want(&self, about: &About, claims: &Claims) -> bool {
         match about {
             About::Document(path) => self.documents && claims.may_open(path),

@@ -1,4 +1,5 @@
-//! Any acts in any order, against what watchers were told and when each participant last gave a sign of life.
+//! Property test: runs random presence operations and checks them against the published changes and each participant's
+//! last activity.
 
 use std::collections::HashSet;
 
@@ -35,7 +36,7 @@ enum Act {
         ms: u64,
     },
     Tell,
-    /// Somebody joins the channel, and is shown who is here so many acts later.
+    /// A watcher joins the channel and takes its snapshot `later` operations afterwards.
     Watch {
         later: usize,
     },
@@ -62,12 +63,12 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// What a watcher knows who came later: what it was shown, and what was told since it joined.
+/// A watcher that joined late: its snapshot, and the changes published since it joined.
 #[derive(Debug)]
 struct LateWatcher {
-    /// Acts until it is shown who is here.
+    /// Number of operations until the watcher takes its snapshot.
     shown_in: usize,
-    /// Told since it joined.
+    /// Changes published since the watcher joined.
     heard: Vec<Change>,
     known: Option<Known>,
 }
@@ -81,7 +82,7 @@ impl LateWatcher {
         }
     }
 
-    /// Takes the changes to what it was shown, some of which that may hold already.
+    /// Applies the received changes to the snapshot, which may already include some of them.
     fn end(mut self, room: &RoomPresence) -> Known {
         let mut known = self.known.take().unwrap_or_else(|| known(room.told(None)));
         for Change { kind, participant, .. } in self.heard {
@@ -106,7 +107,7 @@ fn known<'a>(participants: impl Iterator<Item = &'a Arc<Attached>>) -> Known {
 /// Participants by name.
 type Known = BTreeMap<String, (ParticipantUid, BTreeMap<String, String>)>;
 
-/// What a watcher knows who only hears what is told.
+/// A watcher that builds its view only from published changes.
 #[derive(Debug, Default)]
 struct Watcher {
     known: Known,
@@ -149,7 +150,7 @@ proptest! {
         let mut late: Vec<LateWatcher> = Vec::new();
         let mut now = START;
         let mut fresh = 0;
-        // The last sign of life of each participant, and its lease.
+        // Each participant's last activity and lease length.
         let mut signs: HashMap<ParticipantUid, (Timestamp, u64)> = HashMap::new();
         for act in acts {
             fresh += 1;
@@ -229,7 +230,7 @@ fn check(
         prop_assert!(attached.session.is_none_or(|session| room.by_session.get(&session) == Some(name)));
         prop_assert!(room.checks.contains(&(entry.check_at, attached.uid)));
         prop_assert!(entry.check_at <= attached.lease.end(now));
-        // Alive is found: nobody is taken out before its lease is over.
+        // A participant stays visible until its lease expires.
         let (sign, lease_ms) = signs[&attached.uid];
         prop_assert!(now >= sign.plus_ms(lease_ms) || room.by_name(now, name).is_some());
     }

@@ -1,9 +1,9 @@
-//! The documents of a history: which of them has the lowest next revision, and what is sent of it then.
+//! Merges the updates of all documents into a room's history, in revision order.
 //!
-//! A document whose updates behind the follower's position are compacted away is sent as its base, at the base's
-//! revision, or at the end of the history when the base has gone beyond it: updates that come again after it change
-//! nothing. A base is read in one go and held until its parts are sent: [`MAX_DOCUMENT_BYTES`] at most, and one at a
-//! time, because a backlog that holds one is full.
+//! If updates after the subscriber's position were already compacted, the document's base is sent instead. It is sent
+//! at its own revision, or at the end of the history if it is newer; updates that are repeated later are harmless. A
+//! base is read whole and held until its parts are sent. It is at most [`MAX_DOCUMENT_BYTES`], and only one is held at
+//! a time, because it fills the backlog.
 //!
 //! [`MAX_DOCUMENT_BYTES`]: conclave_types::limits::MAX_DOCUMENT_BYTES
 
@@ -21,15 +21,15 @@ use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Updates of a document that are read at once, and their bytes.
+/// Maximum number and bytes of a document's updates that are read ahead at once.
 const AHEAD_UPDATES: usize = 64;
 const AHEAD_BYTES: usize = 32 << 10;
-/// Bytes of updates that were read ahead, of all documents; with more they are forgotten and read again.
+/// Maximum read-ahead bytes across all documents. Above it the buffers are dropped and reread later.
 const MAX_AHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
 pub struct Documents {
-    /// The lowest revision at which each document may have something.
+    /// The lowest revision at which each document may have an event.
     next: BTreeSet<(Revision, DocumentNumber)>,
     known: BTreeMap<DocumentNumber, Document>,
     ahead_bytes: usize,
@@ -40,16 +40,16 @@ pub struct Document {
     /// Earlier paths, each with the revision at which it ended, oldest first.
     earlier: Vec<(Revision, DocumentPath)>,
     updated: Timestamp,
-    /// Its next event is its base, not an update.
+    /// True if the document's next event is its base rather than an update.
     base_is_next: bool,
-    /// Updates that were read and not taken.
+    /// Updates that were read ahead and are not yet in the backlog.
     ahead: VecDeque<StoredUpdate>,
     ahead_bytes: usize,
 }
 
 impl Documents {
-    /// Those of the changed documents that may be opened. One that was renamed to a path that may be opened comes from
-    /// its beginning: what it held was not sent.
+    /// Selects the changed documents that the claims allow. A document renamed from a forbidden path is read from its
+    /// beginning, because the subscriber never received its content.
     pub fn of<'a>(
         claims: &Claims,
         changed: Vec<DocumentView>,
@@ -85,7 +85,7 @@ impl Documents {
         self.next.first().copied()
     }
 
-    /// Takes a document out for its turn.
+    /// Removes a document from the merge queue so that its events can be read.
     pub fn begin(&mut self, revision: Revision, number: DocumentNumber) -> Option<Document> {
         self.next.remove(&(revision, number));
         let document = self.known.remove(&number)?;
@@ -93,7 +93,7 @@ impl Documents {
         Some(document)
     }
 
-    /// Puts it back, if there may be more of it.
+    /// Returns a document to the merge queue if it may have more events.
     pub fn end(&mut self, document: Document, number: DocumentNumber, next: Option<Revision>) {
         let Some(next) = next else { return };
         self.next.insert((next, number));
@@ -107,8 +107,8 @@ impl Documents {
 }
 
 impl Document {
-    /// Puts what it has from `revision` on, up to `upto` and before `before`, which is another's, in the backlog. Returns
-    /// where it may have more.
+    /// Adds the document's events to the backlog, from `revision` up to `upto`, stopping at `before`, the next event of
+    /// another source. Returns the next revision at which the document may have an event.
     pub fn take(
         &mut self,
         view: &View<'_>,
@@ -119,7 +119,7 @@ impl Document {
         if self.ahead.is_empty() {
             let (tables, group, room) = (view.tables(), view.group(), view.at.room);
             if read::document_by_number(&tables, group, room, number).map_err(broken)?.is_none() {
-                // Deleted: that is told at its revision.
+                // The document was deleted; its deletion event is sent at its own revision.
                 return Ok(None);
             }
             let position = Revision(revision.0 - 1);
