@@ -81,6 +81,7 @@ async fn run(damages: u64) -> Result<()> {
             break;
         }
     }
+    evidence.save()?;
     eprintln!("{}", evidence.report());
     evidence.check()
 }

@@ -294,7 +294,7 @@ async fn the_doctor_finds_what_would_keep_a_gateway_from_serving() -> Result<()>
 fn the_book_lists_every_page() -> Result<()> {
     let docs = of_checkout("docs")?;
     let summary = std::fs::read_to_string(docs.join("SUMMARY.md"))?;
-    for folder in ["", "adr/"] {
+    for folder in ["", "adr/", "design/"] {
         for entry in std::fs::read_dir(docs.join(folder))? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             let is_page = name.ends_with(".md") && name != "SUMMARY.md";

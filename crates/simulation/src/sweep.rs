@@ -33,7 +33,7 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     }
     println!("{summary}");
     if let Some(ledger) = &options.ledger {
-        ledger::add(ledger, options, &summary)?;
+        ledger::write(ledger, options, &summary)?;
     }
     // Imitate the result line of `cargo test`, so that seeds are counted as tests.
     let (passed, failed) = (summary.passed(), summary.failed());

@@ -1,7 +1,7 @@
 //! Regression tests that rerun the seeds with which the simulation found bugs.
 //!
 //! If the way plans are derived from seeds changes, a test may need a new seed. Each test was seen to fail with its bug
-//! reintroduced; `tests/reports/simulation.md` describes the bugs.
+//! reintroduced.
 
 use std::process::Command;
 

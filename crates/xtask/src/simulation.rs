@@ -7,13 +7,13 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::long_run::{REPORTS, commit, printed};
 
-/// File in the reports folder that logs one line per sweep.
-const LEDGER: &str = "simulation-ledger.md";
-/// Environment variable with the date and commit for the sweep's line in the ledger.
+/// Name of the report of a sweep, in the folder of reports.
+const REPORT: &str = "simulation.md";
+/// Environment variable with the date and commit for the sweep's report.
 const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 
 /// Runs one seed (`--seed`), injected bugs (`--mutations`), lease expiries (`--expiries`), or by default a sweep that
-/// is added to the ledger. The arguments are passed to the simulation, whose usage text explains them.
+/// is written to the report. The arguments are passed to the simulation, whose usage text explains them.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let built = cargo.simulation("build").status().context("cannot run cargo")?;
     if !built.success() {
@@ -24,7 +24,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let mut command = Command::new(cargo.simulation_binary("conclave-sweep"));
     command.args(arguments).env(LABEL, format!("{date}, {}", commit(cargo.root())?));
     if !["--mutations", "--seed", "--expiries"].into_iter().any(asks) {
-        command.arg("--ledger").arg(cargo.root().join(REPORTS).join(LEDGER));
+        command.arg("--ledger").arg(cargo.root().join(REPORTS).join(REPORT));
     }
     let status = command.status().context("cannot start the sweep")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
