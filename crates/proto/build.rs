@@ -1,4 +1,4 @@
-//! Compiles every `.proto` file of the repository with protox, so that nobody needs to install a protoc.
+//! Compiles every `.proto` file of the repository with protox, so that building does not require protoc.
 
 #[path = "build/codes.rs"]
 mod codes;
@@ -16,10 +16,10 @@ use protox::Compiler;
 use protox::prost::Message;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read at run time: with a shared target folder, another checkout may have compiled this script.
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // A directory is watched with all it holds, so a new file is picked up without a line here.
+    // Cargo watches the directory recursively, so new files are picked up automatically.
     println!("cargo::rerun-if-changed={}", root.display());
 
     let public = compile(&root, &protos_under(&root.join("conclave/v1"))?)?;
@@ -37,9 +37,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     boxed
         // Test servers implement only the methods that they need. Hosts implement all, by `for_each_service!`.
         .generate_default_stubs(true)
-        // The error model is tonic-types' own, so its helpers read and write our frames too.
+        // Use the `Status` type of tonic-types, so that its helpers also work on session frames.
         .extern_path(".google.rpc", "::tonic_types::pb")
-        // Events are encoded once for all who receive them.
+        // Use a hand-written `EventBatch`, so that each event is encoded once for all recipients.
         .extern_path(".conclave.v1.EventBatch", "crate::events::EventBatch")
         .compile_fds(public)?;
     let internal = compile(&root, &protos_under(&root.join("conclave/internal"))?)?;
@@ -57,7 +57,7 @@ fn configure() -> tonic_prost_build::Builder {
         .codec_path("crate::codec::MessageCodec")
 }
 
-/// The server of session streams once more, for frames as a host takes them (`src/received.rs`).
+/// Generates a second `SessionService` server whose inbound frame type is `ReceivedFrame` (`src/received.rs`).
 fn serve_received_frames(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
     let mut sessions = compile(root, &[root.join("conclave/v1/session_service.proto")])?.file_descriptor_set();
     sessions.file.retain(|file| !file.service.is_empty());
@@ -86,7 +86,7 @@ fn protos_under(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
             }
         }
     }
-    // The order of a directory listing differs between machines; the descriptor must not.
+    // Sort, because directory order differs between machines and the descriptor must be reproducible.
     found.sort();
     Ok(found)
 }
@@ -97,7 +97,7 @@ fn compile(root: &Path, files: &[PathBuf]) -> Result<Compiler, Box<dyn Error>> {
     Ok(compiler)
 }
 
-/// What the wire depends on: comments and positions may change freely.
+/// Strips comments and source positions, which do not affect the wire format.
 fn without_source_info(mut set: FileDescriptorSet) -> FileDescriptorSet {
     for file in &mut set.file {
         file.source_code_info = None;

@@ -1,4 +1,4 @@
-//! Generates the part of `src/methods.rs` that follows from the proto files.
+//! Generates the method table, trait implementations and macros of `src/methods.rs` from the proto files.
 
 use protox::prost_reflect::FieldDescriptor;
 

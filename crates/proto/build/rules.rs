@@ -5,7 +5,7 @@ use protox::prost_reflect::{
 };
 
 const PACKAGE: &str = "conclave.v1";
-/// Field numbers of a frame's body for writes. A gateway tells durable frames from others by this range alone.
+/// Frame body field numbers reserved for writes. A gateway identifies durable frames by this range alone.
 const DURABLE_FRAMES: std::ops::Range<u32> = 20..60;
 
 pub struct Service {
@@ -26,12 +26,12 @@ pub struct Method {
     pub resource: Option<FieldDescriptor>,
     pub request_id: Option<FieldDescriptor>,
     pub at_most_once: Option<FieldDescriptor>,
-    /// The field of `ClientFrame` that carries the request; none if the method is no session frame.
+    /// The field of `ClientFrame` that carries the request; `None` if the method is not available in sessions.
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
     pub has_revision: bool,
-    /// True if the response embeds a message of this package. A frame holds such a response in a box; otherwise the reply
-    /// to a send, which is moved a dozen times, would be as large as the largest of them.
+    /// True if the response embeds a message of this package. Frames box such responses. Otherwise every reply,
+    /// including the frequently moved reply to a send, would be as large as the largest response.
     pub has_large_response: bool,
 }
 

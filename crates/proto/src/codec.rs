@@ -1,7 +1,7 @@
 //! The codec of the generated services and clients.
 //!
-//! Encodes as `tonic-prost` does. Decoding differs in one thing: bytes that are not the message are the fault of who sent
-//! them, and the status says so with a reason, where `tonic-prost` reports an internal error without one.
+//! It encodes like `tonic-prost`. Decoding differs in one respect: undecodable bytes are reported as the sender's
+//! error, with the reason MALFORMED, whereas `tonic-prost` reports an internal error without a reason.
 
 use std::marker::PhantomData;
 
@@ -14,7 +14,7 @@ use tonic_prost::ProstEncoder;
 use crate::status::ApiError;
 use crate::v1::ErrorReason;
 
-/// What is made of a message that came in: most often the generated type.
+/// A type that can be decoded from an incoming message; usually the generated type.
 pub trait FromMessage: Sized {
     fn from_message(message: impl Buf) -> Result<Self, DecodeError>;
 }
@@ -25,7 +25,7 @@ impl<M: Message + Default> FromMessage for M {
     }
 }
 
-/// Messages `T` go out, messages `U` come in.
+/// A codec that encodes `T` and decodes `U`.
 #[derive(Debug, Clone)]
 pub struct MessageCodec<T, U>(PhantomData<(T, U)>);
 

@@ -1,4 +1,4 @@
-//! Rules that the public API keeps, read from its descriptors.
+//! Tests that the public API's descriptors follow the project's conventions.
 
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -12,7 +12,7 @@ use crate::v1::ErrorReason;
 const PACKAGE: &str = "conclave.v1";
 const WITH_COMMENTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public_with_comments.binpb"));
 
-// Field numbers of descriptor.proto, of which the paths to an element consist.
+// Field numbers from descriptor.proto, which make up the source location path of an element.
 const FILE_MESSAGE: i32 = 4;
 const FILE_ENUM: i32 = 5;
 const FILE_SERVICE: i32 = 6;
@@ -27,7 +27,7 @@ fn public_files() -> Vec<FileDescriptorProto> {
     set.file.into_iter().filter(|file| file.package() == PACKAGE).collect()
 }
 
-/// Every message with its path inside its file, nested ones too; the entries of maps are not written by anybody.
+/// Returns every message of a file, including nested ones, with its location path. Skips generated map entry types.
 fn messages(file: &FileDescriptorProto) -> Vec<(String, Vec<i32>, &DescriptorProto)> {
     let mut found = Vec::new();
     let mut open: Vec<_> = children("", &[], FILE_MESSAGE, &file.message_type);
@@ -91,10 +91,10 @@ pub(crate) fn documented_reasons() -> Vec<(ErrorReason, String)> {
     reasons
 }
 
-/// Clients in the field rely on it: a difference is meant, or it is a mistake. `CONCLAVE_REWRITE=1` accepts it.
+/// Deployed clients rely on the API, so every change must be deliberate. `CONCLAVE_REWRITE=1` accepts a change.
 #[test]
 fn the_api_is_the_committed_one() {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/descriptor.binpb";
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {
         std::fs::write(&path, crate::FILE_DESCRIPTOR_SET).expect("descriptor.binpb can be written");
@@ -117,7 +117,7 @@ fn field_1_of_every_request_is_its_resource() {
         let input = method.input_type().trim_start_matches(".conclave.v1");
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
-        // What begins a session is in its first frame; limits are the gateway's own.
+        // A session names its room in its first frame, and the gateway answers GetLimits itself.
         if ["Connect", "GetLimits"].contains(&method.name()) {
             continue;
         }
@@ -136,8 +136,8 @@ fn assert_field_1(message: &DescriptorProto, names: &[&str]) {
     assert_eq!((first.r#type(), first.label()), (Type::String, Label::Optional), "{}", message.name());
 }
 
-/// A gateway takes up any server stream again without knowing it: by `after_revision` of its request and `revision` of its
-/// elements, which carry what the frames of a session carry.
+/// A gateway resumes any server stream generically, using the request's `after_revision` and each element's `revision`.
+/// Elements must therefore have the same fields as a session's event frames.
 #[test]
 fn server_streams_can_be_taken_up_again() {
     let files = public_files();
@@ -169,7 +169,7 @@ fn server_streams_can_be_taken_up_again() {
     assert_eq!(field(find(".Subscribe"), "after_revision"), Some((2, Type::Uint64, false)));
 }
 
-/// The peek tells the numbers of an envelope from its body by the field number alone.
+/// The gateway's partial parser separates a frame's envelope from its body by field number alone.
 #[test]
 fn frames_keep_their_numbers_low_and_their_body_high() {
     let files = public_files();
@@ -225,7 +225,7 @@ fn frames_keep_their_numbers_low_and_their_body_high() {
     assert_eq!(bodies(".ServerFrame"), server.len() + methods, "a body with neither a constant nor a method");
 }
 
-/// Generated clients show comments, not options.
+/// Generated clients show comments but not options, so the comment must repeat the scope.
 #[test]
 fn comment_of_a_method_names_its_scope() {
     for file in public_files() {

@@ -1,8 +1,8 @@
-//! What a gateway reads of what it forwards: field 1 of a request, the numbers and the kind of a frame.
+//! Partial parsing for gateways: reads field 1 of a request, and the envelope and body kind of a frame.
 //!
-//! Nothing is decoded and nothing copied. Payloads are skipped by their length, so a frame of a feature that this version
-//! does not know passes unharmed. The host reads the same bytes with the generated code; where both could differ (a body
-//! given twice) the peek refuses.
+//! Nothing is fully decoded or copied. Payloads are skipped by their length, so a frame of a feature that this version
+//! does not know passes through unchanged. The host decodes the same bytes with generated code. Input that the two
+//! could interpret differently (a frame with two bodies) is rejected here.
 
 mod again;
 
@@ -10,14 +10,16 @@ use crate::wire::{Fields, Malformed};
 
 pub use again::{resubscribe, with_after_revision, with_credit, without_sequence};
 
-/// Header by which a gateway names a client's server stream to hosts: the same name each time that it asks for it anew.
+/// Header in which a gateway identifies a client's server stream to hosts. It stays the same when the gateway reopens
+/// the stream.
 pub const STREAM_HEADER: &str = "conclave-stream";
 
-/// The bytes of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends them to a request
-/// that it resumes, so that a document which was deleted meanwhile is not created again. The last value of a field counts.
+/// The encoding of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends it to a
+/// request that it resumes, so that a document deleted in the meantime is not recreated. In protobuf, a field's last
+/// value wins.
 pub const NO_CREATE: [u8; 2] = [4 << 3, 0];
 
-/// Field numbers of a frame's body. In both directions an answer has the number of its request.
+/// Field numbers of a frame's body. A reply uses the same number as its request.
 pub mod body {
     pub const HELLO: u32 = 10;
     pub const PING: u32 = 11;
@@ -34,21 +36,22 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
-    // The frames of all methods are in `crate::methods`. These are the ones that are read without being decoded.
+    // Only the method frames that are inspected without decoding are listed here. `crate::methods` has all of them.
     pub const SEND_ITEMS: u32 = 21;
     pub const ATTACH_PARTICIPANT: u32 = 68;
     pub const DETACH_PARTICIPANT: u32 = 69;
 
-    /// Numbers below belong to the envelope.
+    /// First body field number; lower numbers belong to the envelope.
     pub(super) const FIRST: u32 = 10;
-    /// Requests that are applied once and whose outcome is kept until acknowledged, now and later.
+    /// Field numbers of current and future durable requests, which are applied once and whose result is stored until
+    /// acknowledged.
     pub(super) const DURABLE: std::ops::Range<u32> = 20..60;
 }
 
 /// The body of a frame: which field of the oneof, and its bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Body<'a> {
-    /// One of [`body`], or of a later version.
+    /// A field number from [`body`], or one added by a later version.
     pub field: u32,
     pub message: &'a [u8],
 }
@@ -69,32 +72,32 @@ impl<'a> ClientEnvelope<'a> {
         Ok(ClientEnvelope { sequence, acknowledged, subscription, body })
     }
 
-    /// The frame is a request that is applied once and acknowledged; any other may be sent again at will.
+    /// True if the frame is a request that is applied once and acknowledged. Any other frame is safe to resend.
     pub fn is_durable(&self) -> bool {
         self.body.is_some_and(|body| body::DURABLE.contains(&body.field))
     }
 
-    /// The bytes of `Hello`, if this is one. Its room is [`peek_field_1`] of them.
+    /// Returns the encoded `Hello` if that is the frame's body. Use [`peek_field_1`] on it to get the room.
     pub fn hello(&self) -> Option<&'a [u8]> {
         self.message(body::HELLO)
     }
 
-    /// The bytes of `Subscribe`, if this is one; the subscription's number stands in the envelope.
+    /// Returns the encoded `Subscribe` if that is the frame's body. The subscription number is in the envelope.
     pub fn subscribe(&self) -> Option<&'a [u8]> {
         self.message(body::SUBSCRIBE)
     }
 
-    /// Ends the envelope's subscription.
+    /// True if the frame is an `Unsubscribe`.
     pub fn is_unsubscribe(&self) -> bool {
         self.message(body::UNSUBSCRIBE).is_some()
     }
 
-    /// The bytes of `AttachParticipantRequest`, if this is one.
+    /// Returns the encoded `AttachParticipantRequest` if that is the frame's body.
     pub fn attach_participant(&self) -> Option<&'a [u8]> {
         self.message(body::ATTACH_PARTICIPANT)
     }
 
-    /// The bytes of `DetachParticipantRequest`, if this is one.
+    /// Returns the encoded `DetachParticipantRequest` if that is the frame's body.
     pub fn detach_participant(&self) -> Option<&'a [u8]> {
         self.message(body::DETACH_PARTICIPANT)
     }
@@ -120,22 +123,22 @@ impl<'a> ServerEnvelope<'a> {
     }
 }
 
-/// Field 1 of a request: the resource it is about. None when the field is absent, which means empty.
+/// Returns field 1 of a request, which names its resource. `None` if the field is absent, which means empty.
 pub fn peek_field_1(request: &[u8]) -> Result<Option<&str>, Malformed> {
     let mut resource = None;
     for field in Fields::of(request) {
         if let (1, value) = field? {
-            // As generated code does it, the last one counts.
+            // The last occurrence wins, as in generated code.
             resource = Some(value.text()?);
         }
     }
     Ok(resource)
 }
 
-/// `after_revision` of `Subscribe` and of every request that has one; `revision` of every element of a server stream.
+/// Field number of `after_revision` in `Subscribe` and stream requests, and of `revision` in server stream elements.
 const REVISION: u32 = 2;
 
-/// The revision of an element of a server stream; 0 where it has none.
+/// Returns the revision of a server stream element, or 0 if it has none.
 pub fn peek_revision(element: &[u8]) -> Result<u64, Malformed> {
     let mut revision = 0;
     for field in Fields::of(element) {
@@ -146,7 +149,7 @@ pub fn peek_revision(element: &[u8]) -> Result<u64, Malformed> {
     Ok(revision)
 }
 
-/// Both frames have three numbers as fields 1 to 3 and their body from field 10 on.
+/// Parses a client or server frame. Both have three integers in fields 1 to 3, and a body in field 10 or above.
 fn peek(frame: &[u8]) -> Result<([u64; 3], Option<Body<'_>>), Malformed> {
     let (mut numbers, mut body) = ([0; 3], None);
     for field in Fields::of(frame) {
@@ -204,9 +207,9 @@ mod tests {
         }
     }
 
-    /// Field 9, a varint, of a later version.
+    /// An unknown varint field (number 9), as a later version might send.
     const LATER: [u8; 2] = [0x48, 0x07];
-    /// The same of a subscription, which has a field 9: field 15.
+    /// An unknown varint field for `Subscribe`. It uses number 15, because `Subscribe` already has a field 9.
     const LATER_IN_SUBSCRIPTION: [u8; 2] = [0x78, 0x07];
 
     fn frame_of(body: client_frame::Body) -> v1::ClientFrame {
@@ -244,7 +247,7 @@ mod tests {
                 topics: if topics { vec![v1::Topic::Queues.into()] } else { vec![] },
                 ..Default::default()
             };
-            // A later version's fields, in the subscription and behind it.
+            // Add unknown fields both inside the `Subscribe` and after it.
             let mut inner = subscribe.encode_to_vec();
             inner.extend_from_slice(&LATER_IN_SUBSCRIPTION);
             let mut frame = v1::ClientFrame { sequence: 9, subscription: 3, ..Default::default() }.encode_to_vec();
@@ -322,7 +325,7 @@ mod tests {
             prop_assert_eq!(seen.body, Some(expected));
         }
 
-        /// Whatever is peeked of strange bytes is what generated code would read of them.
+        /// On arbitrary bytes, the partial parser agrees with generated code whenever both succeed.
         #[test]
         fn strange_bytes_never_panic_and_never_mislead(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
             let (peeked, decoded) = (ClientEnvelope::peek(&bytes), v1::ClientFrame::decode(&bytes[..]));

@@ -1,8 +1,8 @@
-//! Events on their way out: each encoded once, whoever receives it.
+//! Encodes outgoing events once and shares the bytes among all recipients.
 //!
-//! [`EventBatch`] stands for `conclave.v1.EventBatch` in the generated code. It holds its events encoded, as shared
-//! buffers: a host puts the same buffers into the frames of all receivers, which costs each of them one copy of bytes
-//! and no work for each event. A receiver decodes with [`EventBatch::events`].
+//! [`EventBatch`] replaces `conclave.v1.EventBatch` in the generated code. It holds its events encoded, in shared
+//! buffers. A host puts the same buffers into the frames of all recipients, which costs one byte copy per recipient and
+//! no per-event work. A recipient decodes with [`EventBatch::events`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use conclave_types::Timestamp;
@@ -13,22 +13,22 @@ use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, encode
 use crate::time::timestamp;
 use crate::v1;
 
-/// `EventBatch.events`.
+/// Field number of `EventBatch.events`.
 const EVENTS: u32 = 1;
-/// Fields of `Event`.
+/// Field numbers of `Event`.
 const REVISION: u32 = 1;
 const TIME: u32 = 2;
 const PARTICIPANT: u32 = 3;
 const MESSAGE: u32 = 10;
 const DOCUMENT_UPDATE: u32 = 11;
-/// Fields of `DocumentUpdate`.
+/// Field numbers of `DocumentUpdate`.
 const DOCUMENT: u32 = 1;
 const UPDATE: u32 = 2;
 const STATE: u32 = 3;
 const PART: u32 = 4;
 const MORE: u32 = 5;
 
-/// One event as it stands in a batch: key, length and message.
+/// One event encoded as an element of a batch: field key, length and message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedEvent(Bytes);
 
@@ -39,7 +39,7 @@ impl EncodedEvent {
         EncodedEvent(bytes.freeze())
     }
 
-    /// A message event around a `NewMessage` that stays as its sender encoded it, fields of later versions too.
+    /// Encodes a message event. The sender's encoded `NewMessage` is embedded unchanged, including unknown fields.
     pub fn message(
         revision: u64,
         time: Timestamp,
@@ -48,7 +48,7 @@ impl EncodedEvent {
         lane: v1::Lane,
         to: &[String],
     ) -> Self {
-        // Fields that stand one behind the other are one message.
+        // Concatenated protobuf fields form one message, so the extra fields are appended to the sender's bytes.
         let added = v1::Message { lane: lane.into(), to: to.to_vec(), ..Default::default() };
         let kind = Kind { field: MESSAGE, len: sent.len() + added.encoded_len() };
         encoded(revision, Some(time), participant, kind, |bytes| {
@@ -57,8 +57,8 @@ impl EncodedEvent {
         })
     }
 
-    /// A `DocumentUpdate` event with a whole update, which is copied once. `state`: it brings the document up to the
-    /// event's revision rather than being one push.
+    /// Encodes a `DocumentUpdate` event with a whole update, copying it once. `state` is true if the update brings the
+    /// document up to the event's revision, and false for a single pushed update.
     pub fn document_update(
         revision: u64,
         time: Timestamp,
@@ -71,7 +71,7 @@ impl EncodedEvent {
         Self::document_update_part(revision, Some(time), participant, &part)
     }
 
-    /// A `DocumentUpdate` event with a part of an update, which is copied once.
+    /// Encodes a `DocumentUpdate` event with one part of an update, copying it once.
     pub fn document_update_part(
         revision: u64,
         time: Option<Timestamp>,
@@ -81,7 +81,7 @@ impl EncodedEvent {
         encoded(revision, time, participant, Kind { field: DOCUMENT_UPDATE, len: part.len() }, |bytes| part.put(bytes))
     }
 
-    /// Bytes that it adds to a batch.
+    /// Returns the number of bytes that this event adds to a batch.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -126,7 +126,7 @@ struct Kind {
     len: usize,
 }
 
-/// Encodes an event in one buffer of exactly its size; `content` puts the message of its kind.
+/// Encodes an event into an exactly sized buffer; `content` writes the event's kind-specific message.
 fn encoded(
     revision: u64,
     time: Option<Timestamp>,
@@ -153,12 +153,12 @@ fn encoded(
     EncodedEvent(bytes.into())
 }
 
-/// Bytes of a nested message with its key and length; one that is empty is written too.
+/// Returns the encoded size of a nested message with its key and length, which are written even if it is empty.
 fn message_len(field: u32, len: usize) -> usize {
     key_len(field) + encoded_len_varint(len as u64) + len
 }
 
-/// Bytes of a field, none for an empty value.
+/// Returns the encoded size of a bytes field; 0 for an empty value, which is omitted.
 fn bytes_len(field: u32, value: &[u8]) -> usize {
     if value.is_empty() { 0 } else { message_len(field, value.len()) }
 }
@@ -209,14 +209,14 @@ impl EventBatch {
         self.len == 0
     }
 
-    /// Bytes of all events.
+    /// Returns the total encoded size of the events.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// How many events; nothing is decoded for it.
+    /// Returns the number of events without decoding them.
     pub fn count(&self) -> usize {
-        // A chunk is one event, pushed or received.
+        // Each chunk holds exactly one event, whether it was pushed or decoded.
         self.chunks.len()
     }
 
@@ -227,7 +227,7 @@ impl EventBatch {
             #[prost(message, repeated, tag = "1")]
             events: Vec<v1::Event>,
         }
-        // One buffer, so that payloads are slices of it.
+        // Join the chunks into one buffer, so that decoded payloads can be slices of it.
         let whole = match &self.chunks[..] {
             [only] => only.clone(),
             chunks => Bytes::from(chunks.concat()),
@@ -236,7 +236,7 @@ impl EventBatch {
     }
 }
 
-/// Batches are equal when their bytes are, wherever the buffers end.
+/// Batches are equal if their bytes are equal, regardless of chunk boundaries.
 impl PartialEq for EventBatch {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len && self.chunks.iter().flatten().eq(other.chunks.iter().flatten())
@@ -352,7 +352,7 @@ mod tests {
     fn a_message_is_passed_on_as_it_was_sent() {
         let sent = v1::NewMessage { r#type: "chat".into(), body: Bytes::from_static(b"hi"), ..Default::default() };
         let mut sent = sent.encode_to_vec();
-        // Field 60, a varint: of a later version.
+        // An unknown varint field (number 60), as a later version might send.
         sent.extend_from_slice(&[0xe0, 0x03, 5]);
         let mut batch = EventBatch::default();
         let to = ["bob".to_owned()];

@@ -1,7 +1,7 @@
-//! Queue items on their way in: limits, and the bytes that are stored.
+//! Checks incoming queue items against their limits and produces the bytes to store.
 //!
-//! An item is stored as the bytes of a `NewItem`: those that its sender encoded where they ask for nothing
-//! ([`PlainSend`]), else encoded anew from what was understood of them.
+//! An item is stored as an encoded `NewItem`. Items without options keep the sender's own bytes ([`PlainSend`]); all
+//! others are decoded and encoded again.
 
 use bytes::Bytes;
 use conclave_types::limits::{
@@ -13,24 +13,25 @@ use crate::status::ApiError;
 use crate::v1;
 use crate::wire::Fields;
 
-/// Most bytes of an item's content type.
+/// Maximum length of an item's content type.
 pub const MAX_CONTENT_TYPE_BYTES: usize = 128;
-/// Most bytes of all keys and values of an item's headers: they are read with every delivery.
+/// Maximum total size of the keys and values of an item's headers, which are read with every delivery.
 pub const MAX_HEADERS_BYTES: usize = 16 << 10;
 
-/// A `SendItemsRequest` whose items ask for nothing and are within their limits, as nearly all are.
+/// A `SendItemsRequest` whose items have no options and are within their limits, which is the common case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlainSend {
-    /// UTF-8, and not parsed yet.
+    /// The queue's resource name: valid UTF-8, but not parsed yet.
     pub parent: Bytes,
-    /// 1 to 128, each the bytes of a `NewItem`, slices of the frame.
+    /// 1 to 128 encoded `NewItem`s, as slices of the frame.
     pub items: Vec<Bytes>,
-    /// True when the request does not say.
+    /// True to create a missing queue; the default if the request omits the field.
     pub create: bool,
 }
 
 impl PlainSend {
-    /// Reads the request of a frame; none for one that has to be decoded, because it asks for more or is to be refused.
+    /// Reads a frame's request without decoding it. Returns `None` if it needs full decoding, because it has options or
+    /// is invalid.
     pub fn read(frame: &Bytes, request: &[u8]) -> Option<PlainSend> {
         let mut send = PlainSend { parent: Bytes::new(), items: Vec::with_capacity(1), create: true };
         for field in Fields::of(request) {
@@ -48,8 +49,8 @@ impl PlainSend {
     }
 }
 
-/// Whether an item has a body and at most a content type beside it, that is not JSON's. It is bounded as a whole: a field
-/// may stand there again and again, and all of it is kept.
+/// True if an item has only a body and optionally a non-JSON content type. The size limit applies to the whole
+/// encoding, because a field may be repeated and every copy would be stored.
 fn is_plain(item: &[u8]) -> bool {
     let has_room = item.len() <= MAX_ITEM_BYTES;
     has_room
@@ -63,8 +64,7 @@ fn is_plain(item: &[u8]) -> bool {
         })
 }
 
-/// The items of a request that generated code has decoded, within their limits: each is encoded again, which copies its
-/// body once.
+/// Checks decoded items against their limits and encodes each again, which copies its body once.
 pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
     check_count(items.len())?;
     let encode = |(index, item): (usize, &v1::NewItem)| {
@@ -74,7 +74,7 @@ pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
     items.iter().enumerate().map(encode).collect()
 }
 
-/// A `request_id` is absent (empty) or at most 64 bytes.
+/// Checks that a `request_id` is empty or at most 64 bytes.
 pub fn check_request_id(request_id: &str) -> Result<(), ApiError> {
     at_most("request_id", MAX_REQUEST_ID_BYTES, request_id.len())
 }
@@ -100,7 +100,7 @@ fn check_item(item: &[u8], index: usize) -> Result<(), ApiError> {
     headers.check(name)
 }
 
-/// The headers of one item or message, held against their limits.
+/// Checks the headers of one item or message against their limits.
 #[derive(Debug, Default)]
 pub(crate) struct Headers {
     count: usize,
@@ -108,7 +108,7 @@ pub(crate) struct Headers {
 }
 
 impl Headers {
-    /// `name` makes the full name of a field of the item or message.
+    /// Checks and counts one header entry. `name` builds the full field name for error messages.
     pub(crate) fn add(&mut self, entry: &[u8], name: impl Fn(&str) -> String) -> Result<(), ApiError> {
         self.count += 1;
         check(self.count, MAX_LABELS, || name("headers"))?;
@@ -126,7 +126,7 @@ impl Headers {
         Ok(())
     }
 
-    /// All of them together.
+    /// Checks the total size of all headers.
     pub(crate) fn check(self, name: impl Fn(&str) -> String) -> Result<(), ApiError> {
         check(self.bytes, MAX_HEADERS_BYTES, || name("headers"))
     }
@@ -136,7 +136,7 @@ pub(crate) fn at_most(field: &str, limit: usize, actual: usize) -> Result<(), Ap
     check(actual, limit, || field.to_owned())
 }
 
-/// Refuses a size over its limit. `field` is called only for a refusal.
+/// Returns TOO_LARGE if `actual` exceeds `limit`. `field` is called only in that case.
 pub fn check(actual: usize, limit: usize, field: impl FnOnce() -> String) -> Result<(), ApiError> {
     if actual > limit { Err(ApiError::too_large(&field(), limit, actual)) } else { Ok(()) }
 }
@@ -172,7 +172,7 @@ mod tests {
             prop_assert_eq!(&send.items, &encode_items(&items).expect("small items"));
         }
 
-        /// Never panics, and what it accepts generated code accepts too.
+        /// The fast path never panics, and accepts only input that generated code also accepts.
         #[test]
         fn strange_requests_are_read_as_generated_code_reads_them(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!((read(vec![]), read(vec![plain.clone(); MAX_BATCH_ITEMS + 1])), (None, None));
         assert!(read(vec![plain; MAX_BATCH_ITEMS]).is_some());
 
-        // Generated code takes the last of two bodies and forgets the first; here both would be stored.
+        // Generated code keeps only the last of two bodies, whereas the fast path would store both.
         let half = item(vec![0; MAX_ITEM_BYTES / 2 + 1]).encode_to_vec();
         assert!(is_plain(&half) && !is_plain(&[&half[..], &half].concat()));
     }

@@ -1,10 +1,10 @@
-//! The wire: generated code for `proto/`, and helpers to read its messages.
+//! The wire protocol: generated code for `proto/`, and helpers to read its messages.
 //!
-//! Every status is made here ([`status`]). This crate must not know sockets, storage or the room state machine;
-//! `conclave-room-wire` converts to and from that.
+//! Every error status is built here ([`status`]). This crate must not depend on sockets, storage or the room state
+//! machine; `conclave-room-wire` converts between wire types and the state machine's types.
 //!
-//! Start with `proto/conclave/v1/`, then [`methods`] (the rules of each method) and [`envelope`] (what a gateway reads of
-//! a frame that it forwards).
+//! Start with `proto/conclave/v1/`, then [`methods`] (the rules of each method) and [`envelope`] (the parts of a frame
+//! that a gateway reads to forward it).
 
 pub mod codec;
 pub mod envelope;
@@ -30,14 +30,14 @@ pub mod v1 {
     tonic::include_proto!("conclave.v1");
 }
 
-/// Node to node and on disk.
+/// Internal messages, sent between nodes or stored on disk.
 pub mod internal {
     pub mod v1 {
         tonic::include_proto!("conclave.internal.v1");
     }
 }
 
-/// The public error model, as every gRPC library knows it.
+/// The standard gRPC error model.
 pub mod google {
     pub mod rpc {
         pub use tonic_types::pb::Status;

@@ -1,4 +1,4 @@
-//! What a client may do, as `Welcome` and `GetLimits` tell it.
+//! Builds the limits that `Welcome` and `GetLimits` report to clients.
 
 use conclave_types::limits::{
     MAX_BATCH_ITEMS, MAX_DOCUMENT_BYTES, MAX_FRAME_BYTES, MAX_ITEM_BYTES, MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS,
@@ -8,7 +8,7 @@ use conclave_types::limits::{
 use crate::time;
 use crate::v1::{GetLimitsResponse, Limits};
 
-/// The same for everybody in this version.
+/// Returns the limits, which in this version are the same for every client.
 pub fn limits() -> Limits {
     Limits {
         max_frame_bytes: MAX_FRAME_BYTES as u32,
@@ -25,7 +25,7 @@ pub fn limits() -> Limits {
     }
 }
 
-/// The answer of whoever is asked.
+/// Returns the response to `GetLimits`.
 pub fn told() -> GetLimitsResponse {
     GetLimitsResponse { limits: Some(limits()) }
 }

@@ -1,8 +1,8 @@
-//! Messages on their way in.
+//! Checks incoming messages against their limits.
 //!
-//! A message is stored and passed on as the bytes of the `NewMessage` that its sender encoded, on both lanes.
-//! [`ReceivedPost::read`] and [`ReceivedEphemeral::read`] find them inside the request and check their limits without
-//! copying a body; fields of a later version stay in the bytes. What leaves a host is an
+//! Durable and ephemeral messages are both kept and forwarded as the `NewMessage` bytes that the sender encoded.
+//! [`ReceivedPost::read`] and [`ReceivedEphemeral::read`] locate those bytes in the request and check the limits
+//! without copying the body; unknown fields are preserved. A host sends a message out as an
 //! [`EncodedEvent::message`](crate::events::EncodedEvent::message).
 
 use bytes::Bytes;
@@ -30,7 +30,7 @@ pub struct ReceivedEphemeral<'a> {
     pub parent: &'a str,
     /// The bytes of a `NewMessage`, a slice of the request.
     pub message: Bytes,
-    /// At most 100; empty means everybody.
+    /// Names of at most 100 recipients; empty for a broadcast.
     pub to: Vec<&'a str>,
 }
 
@@ -68,20 +68,20 @@ impl<'a> ReceivedEphemeral<'a> {
     }
 }
 
-/// The same for a message that generated code has decoded: it is encoded again, which copies its body once.
+/// Checks a decoded message against its limits and encodes it again, which copies its body once.
 pub fn encode_message(message: &v1::NewMessage) -> Result<Bytes, ApiError> {
-    // Before the copy: the whole may be as large as a request.
+    // Check the body before copying it, because it may be as large as a whole request.
     check(message.body.len(), MAX_MESSAGE_BYTES, || name("body"))?;
     let bytes = Bytes::from(message.encode_to_vec());
     check_message(&bytes).map(|()| bytes)
 }
 
-/// As [`encode_message`], for the field of a request.
+/// Like [`encode_message`], but fails if the request's message field is absent.
 pub fn encode_given_message(message: Option<&v1::NewMessage>) -> Result<Bytes, ApiError> {
     encode_message(message.ok_or_else(missing)?)
 }
 
-/// Generated code would merge two messages into one; the bytes of one are passed on.
+/// Rejects a repeated message field. Generated code would merge the two, but only one slice can be forwarded.
 fn only<'a>(message: &mut Option<&'a [u8]>, found: &'a [u8]) -> Result<(), Malformed> {
     match message.replace(found) {
         None => Ok(()),
@@ -153,7 +153,7 @@ mod tests {
             prop_assert_eq!(received.to, to);
         }
 
-        /// Never panics, and what it accepts generated code reads the same way.
+        /// The partial parser never panics, and agrees with generated code on the input that it accepts.
         #[test]
         fn strange_requests_are_read_as_generated_code_reads_them(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);

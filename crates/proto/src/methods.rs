@@ -13,19 +13,19 @@ use crate::v1::{self, client_frame, server_frame};
 /// The rules of one method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
-    /// Such as `SendItems`.
+    /// Method name, such as `SendItems`.
     pub name: &'static str,
-    /// Such as `/conclave.v1.QueueService/SendItems`.
+    /// gRPC path, such as `/conclave.v1.QueueService/SendItems`.
     pub path: &'static str,
     pub kind: Kind,
     pub scope: Scope,
     pub resume: Resume,
-    /// The level that it came with.
+    /// The feature level that introduced the method.
     pub feature_level: FeatureLevel,
-    /// Numbers of fields of the request, for a gateway that does not decode it.
+    /// Field numbers of the request id and the at-most-once flag, for a gateway that does not decode the request.
     pub request_id_field: Option<u32>,
     pub at_most_once_field: Option<u32>,
-    /// Number of its field in both frames; none if the method is no session frame.
+    /// The method's field number in client and server frames; `None` if it is not available in sessions.
     pub frame_field: Option<u32>,
 }
 
@@ -59,7 +59,7 @@ pub trait Framed: Call {
 
     fn reply(response: Self::Response) -> server_frame::Body;
 
-    /// Returns none for the reply of another method.
+    /// Extracts this method's response from a reply; `None` if the reply belongs to another method.
     fn response_of(reply: server_frame::Body) -> Option<Self::Response>;
 }
 

@@ -1,6 +1,7 @@
-//! Page tokens of `ListRooms`: which shard comes next, and where in it.
+//! Page tokens of `ListRooms`, which hold the next shard and the position within it.
 //!
-//! Rooms are spread over shards, so a list walks them in order. Written `shard` or `shard.slot.room`; opaque to clients.
+//! Rooms are spread over shards, so a listing visits the shards in order. The format is `shard` or `shard.slot.room`,
+//! and is opaque to clients.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +13,12 @@ use crate::status::ApiError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomsPage {
     pub shard: ShardId,
-    /// The last room of the page before, if it was in this shard.
+    /// The last room of the previous page, if it was in this shard.
     pub after: Option<(Slot, RoomName)>,
 }
 
 impl RoomsPage {
-    /// Where a list begins.
+    /// Position of the first page.
     pub const FIRST: RoomsPage = RoomsPage { shard: ShardId(0), after: None };
 
     /// Reads a request's page token; empty is the first page.

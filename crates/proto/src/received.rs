@@ -1,8 +1,8 @@
-//! A client's frame as a host takes it.
+//! Decodes client frames on a host, with a fast path for simple sends.
 //!
-//! Most frames of busy senders send plain items. Those are taken apart where they lie, and their items stay as they were
-//! sent; all others, and whatever has to be refused, are decoded by the generated code. The service is that of
-//! `session_service.proto` for frames of this form.
+//! Most frames of busy senders are sends of items without options. Those are parsed in place, and their items keep the
+//! sender's bytes. All other frames, including invalid ones, are decoded by the generated code. This module also
+//! includes a `SessionService` server that is generated for this frame type.
 
 use bytes::{Buf, Bytes};
 use prost::{DecodeError, Message};
@@ -15,7 +15,7 @@ use crate::wire::Fields;
 
 include!(concat!(env!("OUT_DIR"), "/received/conclave.v1.rs"));
 
-/// A [`ClientFrame`] that has arrived.
+/// A [`ClientFrame`] as received by a host.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReceivedFrame {
     pub sequence: u64,
@@ -33,7 +33,7 @@ pub enum ReceivedBody {
 }
 
 impl ReceivedFrame {
-    /// One that sends plain items and says nothing else.
+    /// Parses a frame that only sends items without options; `None` for any other frame.
     fn plain_send(frame: &Bytes) -> Option<ReceivedFrame> {
         let (mut sequence, mut acknowledged, mut send) = (0, 0, None);
         for field in Fields::of(frame) {

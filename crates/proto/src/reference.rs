@@ -1,9 +1,9 @@
-//! The pages of the book that say what the API says: errors, limits, and the reference of its calls and messages.
+//! Generates the reference pages in `docs/`: errors, limits, and the API's calls and messages.
 //!
-//! Each page is a pure function of the public package's descriptor, or of the constants behind the limits. The tests
-//! compare what it returns with the page in `docs/`, so none of them can fall behind.
+//! Each page is a pure function of the public package's descriptor or of the limit constants. Tests compare the
+//! generated text with the committed page, so the pages cannot become outdated.
 //!
-//! Start with [`package`] (what is read of the descriptor).
+//! Start with [`package`], which reads the descriptor.
 
 mod api;
 mod errors;
@@ -12,19 +12,19 @@ mod package;
 
 use package::Package;
 
-/// Cells of one row of a table, as Markdown wants them.
+/// Formats one row of a Markdown table.
 fn row<const N: usize>(cells: [&str; N]) -> String {
     format!("| {} |\n", cells.map(|cell| cell.replace('|', "\\|")).join(" | "))
 }
 
-/// The two lines that a table begins with.
+/// Formats the header and separator rows of a Markdown table.
 fn head<const N: usize>(titles: [&str; N]) -> String {
     row(titles) + &row(["---"; N])
 }
 
-/// Fails where the page in `docs/` is another one. `CONCLAVE_REWRITE=1` accepts what the code says.
+/// Fails if the page in `docs/` differs from `page`. `CONCLAVE_REWRITE=1` overwrites the file instead.
 fn compare(name: &str, page: &str) {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/../../docs/" + name;
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {
         std::fs::write(&path, page).expect("the page can be written");

@@ -1,4 +1,4 @@
-//! Resource names: `rooms/{room}` and what lies in a room, and what a session can subscribe to.
+//! Parses and formats resource names: rooms, the resources inside a room, and subscription targets.
 
 use std::fmt;
 use std::str::FromStr;
@@ -32,7 +32,7 @@ pub struct ParticipantPath {
     pub participant: ParticipantName,
 }
 
-/// What a session's `Subscribe` may name.
+/// A resource that a session can subscribe to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SubscribedResource {
     /// `rooms/{room}`.
@@ -49,7 +49,7 @@ pub enum SubscribedResource {
     Queue(RoomName, QueueName),
 }
 
-/// Why a resource name was refused.
+/// Error for an invalid resource name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ResourceError {
     #[error("resource must be written as {expected}")]
@@ -65,7 +65,7 @@ const PARTICIPANT_FORM: &str = "rooms/{room}/participants/{participant}";
 const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ephemeral, /participants, \
      /documents/{path} or /queues/{queue}";
 
-/// The room that a resource is or lies in: all that routing needs.
+/// Returns the room part of a resource name, which is all that routing needs.
 pub fn room_of(resource: &str) -> Result<RoomName, ResourceError> {
     Ok(split_room(resource, "rooms/{room} or a resource of a room")?.0)
 }
@@ -128,7 +128,7 @@ impl FromStr for SubscribedResource {
 }
 
 impl SubscribedResource {
-    /// The room it is or lies in.
+    /// Returns the room that the resource belongs to.
     pub fn room(&self) -> &RoomName {
         match self {
             SubscribedResource::Room(room)
@@ -141,7 +141,7 @@ impl SubscribedResource {
     }
 }
 
-/// The room, and what follows the name of a collection in it.
+/// Splits a resource name into its room and the part after `collection`.
 fn split_child<'a>(
     text: &'a str,
     collection: &str,

@@ -1,8 +1,8 @@
-//! The one place where an error becomes a status, and where a status is read back.
+//! Converts errors to gRPC statuses, and reads the details back from a status.
 //!
-//! Every status carries a `google.rpc.ErrorInfo` with the domain `conclave` and a reason of `error_reason.proto` without
-//! its prefix. [`code_of`] is the whole mapping from reason to code. A unary call ends with the [`tonic::Status`], a
-//! frame of a session is answered by the [`google.rpc.Status`](crate::google::rpc::Status) with the same content.
+//! Every status carries a `google.rpc.ErrorInfo` with the domain `conclave` and a reason from `error_reason.proto`
+//! without its prefix. [`code_of`] maps each reason to its code. A unary call ends with a [`tonic::Status`]; a session
+//! frame is answered by a [`google.rpc.Status`](crate::google::rpc::Status) with the same content.
 
 mod errors;
 
@@ -17,17 +17,17 @@ use crate::v1::ErrorReason;
 /// `ErrorInfo.domain` of every status that Conclave makes.
 pub const DOMAIN: &str = "conclave";
 
-/// A refusal on its way to a client.
+/// An error to return to a client.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
     pub reason: ErrorReason,
     pub code: Code,
-    /// Lower case, for developers, without secrets and payloads.
+    /// Lower-case description for developers; must not contain secrets or payloads.
     pub message: String,
-    /// As `error_reason.proto` lists it for the reason.
+    /// Error details, with the keys that `error_reason.proto` lists for the reason.
     pub metadata: BTreeMap<&'static str, String>,
-    /// How long to wait before trying again; none where waiting does not help or the caller may decide.
+    /// Delay before a retry; `None` if waiting does not help or the caller may choose the delay.
     pub retry_after: Option<Duration>,
 }
 
@@ -88,36 +88,36 @@ impl From<ApiError> for pb::Status {
     }
 }
 
-/// The status of a unary call as it stands in a frame.
+/// Converts a gRPC status to the status message of a session frame.
 pub fn frame_status(status: &Status) -> pb::Status {
     use prost::Message;
 
-    // The details of a status made here are an encoded google.rpc.Status; of one made by tonic itself they are empty.
+    // A status built here has an encoded google.rpc.Status as its details; a status built by tonic has none.
     let details = pb::Status::decode(status.details()).map(|whole| whole.details).unwrap_or_default();
     pb::Status { code: status.code() as i32, message: status.message().to_owned(), details }
 }
 
-/// The reason of a status that Conclave made; none for any other, and for a reason of a later version.
+/// Returns the reason of a Conclave status; `None` for any other status, and for a reason unknown to this version.
 pub fn reason_of(status: &Status) -> Option<ErrorReason> {
     reason(status.get_details_error_info()?)
 }
 
-/// As [`reason_of`], for the status of a frame.
+/// Like [`reason_of`], for the status of a frame.
 pub fn reason_of_frame(status: &pb::Status) -> Option<ErrorReason> {
     reason(status.get_details_error_info()?)
 }
 
-/// The metadata beside the reason; empty for a status that has none.
+/// Returns the status's `ErrorInfo` metadata; empty if there is none.
 pub fn metadata_of(status: &Status) -> BTreeMap<String, String> {
     status.get_details_error_info().map(|info| info.metadata.into_iter().collect()).unwrap_or_default()
 }
 
-/// As [`metadata_of`], for the status of a frame.
+/// Like [`metadata_of`], for the status of a frame.
 pub fn metadata_of_frame(status: &pb::Status) -> BTreeMap<String, String> {
     status.get_details_error_info().map(|info| info.metadata.into_iter().collect()).unwrap_or_default()
 }
 
-/// How long the server asks to wait before trying again.
+/// Returns the retry delay that the server requested.
 pub fn retry_after_of(status: &Status) -> Option<Duration> {
     status.get_details_retry_info()?.retry_delay
 }
@@ -157,7 +157,7 @@ mod tests {
         }
     }
 
-    /// Each comment in error_reason.proto names the code; this mapping says the same.
+    /// The code named in each comment of error_reason.proto must match `code_of`.
     #[test]
     fn every_reason_has_its_documented_code() {
         for (reason, comment) in crate::descriptor::documented_reasons() {

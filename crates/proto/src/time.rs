@@ -1,4 +1,4 @@
-//! Times and durations between wire and domain. The domain counts milliseconds.
+//! Converts between protobuf times and durations and the milliseconds used internally.
 
 use conclave_types::Timestamp;
 
@@ -15,14 +15,15 @@ pub fn duration_of_ms(ms: u64) -> prost_types::Duration {
     prost_types::Duration { seconds, nanos }
 }
 
-/// The millisecond of a moment, the epoch for an earlier one; None for what is no moment.
+/// Converts a timestamp to milliseconds, clamping times before the epoch to 0. `None` if it is invalid.
 pub fn timestamp_of(time: &prost_types::Timestamp) -> Option<Timestamp> {
     let nanos = u64::try_from(time.nanos).ok().filter(|nanos| *nanos < 1_000_000_000)?;
     let Ok(seconds) = u64::try_from(time.seconds) else { return Some(Timestamp(0)) };
     Some(Timestamp(seconds.checked_mul(MS_PER_SECOND)?.checked_add(nanos / NANOS_PER_MS as u64)?))
 }
 
-/// Whole milliseconds, rounded up so that no wait becomes none; None for a negative or unrepresentable duration.
+/// Converts a duration to milliseconds, rounding up so that a non-zero wait never becomes zero. `None` if it is
+/// negative or too large.
 pub fn ms_of_duration(duration: &prost_types::Duration) -> Option<u64> {
     let seconds = u64::try_from(duration.seconds).ok()?;
     let nanos = u64::try_from(duration.nanos).ok()?;
@@ -30,7 +31,7 @@ pub fn ms_of_duration(duration: &prost_types::Duration) -> Option<u64> {
 }
 
 fn split(ms: u64) -> (i64, i32) {
-    // A remainder below 1,000 times a million stays below 2^30.
+    // The remainder is below 1,000, so in nanoseconds it stays below 2^30.
     ((ms / MS_PER_SECOND) as i64, (ms % MS_PER_SECOND) as i32 * NANOS_PER_MS)
 }
 

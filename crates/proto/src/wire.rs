@@ -1,9 +1,9 @@
-//! Walks the fields of an encoded message without decoding it.
+//! Iterates over the fields of an encoded protobuf message without decoding it.
 //!
-//! Used where generated code would copy or drop what it does not know: a gateway's peek, items that are passed on as they
-//! were sent, log entries. Groups do not exist in proto3 and are refused. Never panics, whatever the bytes.
+//! Used where generated code would copy data or drop unknown fields: a gateway's partial parsing, items that are
+//! forwarded unchanged, and log entries. Groups do not exist in proto3 and are rejected. Never panics on any input.
 
-/// The bytes are no protobuf message, or not the one expected.
+/// Error for bytes that are not a valid encoding of the expected protobuf message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message: {0}")]
 pub struct Malformed(pub &'static str);
@@ -12,7 +12,7 @@ pub struct Malformed(pub &'static str);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Value<'a> {
     Varint(u64),
-    /// Eight or four bytes; no message of ours reads them, so they are only skipped.
+    /// A fixed 64-bit or 32-bit value. No caller reads these, so they are only skipped.
     Fixed,
     Bytes(&'a [u8]),
 }
@@ -53,7 +53,7 @@ pub struct Packed<'a> {
 }
 
 impl Packed<'_> {
-    /// How many there are, if the list is well formed.
+    /// Returns the number of elements, assuming that the list is well formed.
     pub fn count_hint(&self) -> usize {
         self.rest.rest.iter().filter(|byte| **byte < 0x80).count()
     }
@@ -85,7 +85,7 @@ impl<'a> Fields<'a> {
         Fields { rest: message }
     }
 
-    /// Bytes not walked yet.
+    /// Returns the number of bytes not yet read.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -143,7 +143,7 @@ impl<'a> Fields<'a> {
 }
 
 const TRUNCATED: Malformed = Malformed("it ends in the middle of a field");
-/// 64 bits in groups of seven.
+/// A varint holds 7 bits per byte, so 64 bits need 10 bytes.
 const MAX_VARINT_BYTES: usize = 10;
 
 impl<'a> Iterator for Fields<'a> {

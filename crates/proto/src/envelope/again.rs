@@ -1,5 +1,5 @@
-//! What a gateway says again for a client. It says it with the client's own bytes: only the numbers that count for the
-//! new stream are replaced, and fields of a later version stay.
+//! Rewrites a client's requests so that a gateway can replay them on a new stream. It edits the client's original
+//! bytes, replacing only the sequence, revision or credit, so fields of later versions are preserved.
 
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
@@ -7,10 +7,10 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, k
 use super::{ClientEnvelope, REVISION, body};
 use crate::wire::{Fields, Malformed};
 
-/// `ClientFrame.sequence`.
+/// Field number of `ClientFrame.sequence`.
 const SEQUENCE: u32 = 1;
 
-/// A client's frame with sequence 0: said again by a gateway, which wants no answer unless it fails.
+/// Returns a client's frame with sequence 0, for replay by a gateway. Such a frame gets a reply only if it fails.
 pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut again = Vec::with_capacity(frame.len());
     let mut fields = Fields::of(frame);
@@ -25,7 +25,8 @@ pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// A client's `Subscribe` frame with sequence 0, to go on after this revision; 0 leaves the frame's own.
+/// Returns a client's `Subscribe` frame with sequence 0, resuming after `after_revision`; 0 keeps the frame's own
+/// revision.
 pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let again = without_sequence(frame)?;
@@ -35,11 +36,11 @@ pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malform
     replace_subscribe(&again, &with_after_revision(subscribe, after_revision))
 }
 
-/// `Credit.events`, and the field of `Subscribe` that remembers them.
+/// Field numbers of `Credit.events` and `Subscribe.credit`.
 const CREDIT_EVENTS: u32 = 1;
 const CREDIT: u32 = 9;
 
-/// A client's `Subscribe` frame with what a `Credit` frame adds to it.
+/// Returns a client's `Subscribe` frame with the events of a `Credit` frame added to its credit.
 pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let number = |message: &[u8], wanted: u32| -> Result<u64, Malformed> {
@@ -53,9 +54,9 @@ pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
         }
         Ok(number)
     };
-    // More than any window is as good as all of it, and stays a number of 32 bits.
+    // Saturate at 32 bits, which is already more than any window.
     let events = number(subscribe, CREDIT)?.saturating_add(number(credit, CREDIT_EVENTS)?).min(u32::MAX.into());
-    // In the place of what it said before: a subscription may be given credit again and again.
+    // Replace the old credit field instead of appending, so that repeated credits do not grow the frame.
     let mut changed = Vec::with_capacity(subscribe.len() + key_len(CREDIT) + encoded_len_varint(events));
     let mut fields = Fields::of(subscribe);
     let mut from = 0;
@@ -89,14 +90,14 @@ fn replace_subscribe(frame: &[u8], subscribe: &[u8]) -> Result<Vec<u8>, Malforme
     Ok(changed)
 }
 
-/// A request that has `after_revision`, to go on after this one; 0 leaves the request's own.
+/// Returns the request with its `after_revision` overridden; 0 keeps the request's own value.
 pub fn with_after_revision(request: &[u8], after_revision: u64) -> Bytes {
     if after_revision == 0 {
         return Bytes::copy_from_slice(request);
     }
     let mut changed = Vec::with_capacity(request.len() + key_len(REVISION) + encoded_len_varint(after_revision));
     changed.extend_from_slice(request);
-    // Of a field that comes twice the last counts.
+    // Appending is enough, because the last occurrence of a protobuf field wins.
     encode_key(REVISION, WireType::Varint, &mut changed);
     encode_varint(after_revision, &mut changed);
     changed.into()

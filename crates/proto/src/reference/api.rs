@@ -1,4 +1,4 @@
-//! The reference of the API: every call, message and enum with its comment, and links between them.
+//! Generates `docs/api.md`: every call, message and enum with its comment, and links between them.
 
 use conclave_types::FeatureLevel;
 
@@ -9,11 +9,11 @@ use crate::methods::{METHODS, Resume};
 const INTRODUCTION: &str = "\
 # API reference
 
-Made of [proto/conclave/v1](../proto/conclave/v1) by a test; change the comments there.
+Generated from [proto/conclave/v1](../proto/conclave/v1) by a test; edit the comments there.
 
-Every call carries a participant's token as `authorization: Bearer <token>`; a call says which scope it needs.
-Errors are those of [errors.md](errors.md), limits those of [limits.md](limits.md).
-Clients are generated from the same files; against `conclave dev`, tools also find them by reflection.
+Every call carries a participant token as `authorization: Bearer <token>`; each call below names the scope that it needs.
+See [errors.md](errors.md) for error reasons and [limits.md](limits.md) for limits.
+Generate clients from the same proto files; `conclave dev` also serves them through gRPC reflection.
 ";
 
 pub fn page(package: &Package) -> String {
@@ -27,7 +27,7 @@ pub fn page(package: &Package) -> String {
         page += &format!("\n## {}\n\n{}\n", service.name, service.comment);
         service.calls.iter().for_each(|call| page += &told_call(call));
     }
-    page += "\n## Messages and enums\n\nBy name. A number is that of the field on the wire.\n";
+    page += "\n## Messages and enums\n\nSorted by name. Numbers are protobuf field numbers or enum values.\n";
     for (name, declared) in &package.types {
         page += &told_type(name, declared);
     }
@@ -41,7 +41,7 @@ fn told_call(call: &Call) -> String {
     };
     let request = streamed(call.client_streams, &call.request);
     let response = streamed(call.server_streams, &call.response);
-    format!("\n### {}\n\n{}\n\nTakes {request}, answers {response}.\n{}\n", call.name, call.comment, rules(call))
+    format!("\n### {}\n\n{}\n\nTakes {request}, returns {response}.\n{}\n", call.name, call.comment, rules(call))
 }
 
 /// Returns a sentence with the method's options.
@@ -55,7 +55,7 @@ fn rules(call: &Call) -> String {
         rules.push("also a session frame".to_owned());
     }
     if method.feature_level > FeatureLevel::FIRST {
-        rules.push(format!("from feature level {} on", method.feature_level));
+        rules.push(format!("needs feature level {}", method.feature_level));
     }
     format!("{}: {}.", link("MethodRules"), rules.join(", "))
 }
@@ -65,11 +65,11 @@ fn told_type(name: &str, declared: &Declared) -> String {
     match &declared.shape {
         Shape::Message(fields) if fields.is_empty() => {}
         Shape::Message(fields) => {
-            text += &format!("\n{}", head(["field", "type", "number", "what"]));
+            text += &format!("\n{}", head(["field", "type", "number", "description"]));
             text.extend(fields.iter().map(told_field));
         }
         Shape::Enum(values) => {
-            text += &format!("\n{}", head(["value", "number", "what"]));
+            text += &format!("\n{}", head(["value", "number", "description"]));
             text.extend(values.iter().map(told_value));
         }
     }
@@ -102,12 +102,12 @@ fn told_kind(kind: &Kind) -> String {
     }
 }
 
-/// To the heading of a service, call, message or enum.
+/// Returns a Markdown link to the heading of a service, call, message or enum.
 fn link(name: &str) -> String {
     format!("[{name}](#{})", anchor(name))
 }
 
-/// As forges and mdBook make it of a heading.
+/// Returns a heading's anchor, as Git hosting sites and mdBook derive it.
 fn anchor(name: &str) -> String {
     name.replace('.', "").to_lowercase()
 }

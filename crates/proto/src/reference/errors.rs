@@ -1,7 +1,7 @@
-//! The page of errors: every reason with its code, its meaning, and what to do about it.
+//! Generates `docs/errors.md`: every error reason with its code, meaning and remedy.
 //!
-//! The comment of a reason reads "meaning. CODE; metadata: keys. Advice."; the last two are missing where there is
-//! nothing to say. Whether to repeat is decided here, for each reason.
+//! A reason's comment has the form "Meaning. CODE; metadata: keys. Advice.", where metadata and advice are optional.
+//! This file decides, for each reason, whether a request may be retried.
 
 use super::{head, row};
 use crate::v1::ErrorReason;
@@ -9,28 +9,28 @@ use crate::v1::ErrorReason;
 const INTRODUCTION: &str = "\
 # Errors
 
-Made of [error_reason.proto](../proto/conclave/v1/error_reason.proto) by a test; change the comments there.
+Generated from [error_reason.proto](../proto/conclave/v1/error_reason.proto) by a test; edit the comments there.
 
-Every status that Conclave makes carries a `google.rpc.ErrorInfo` with the domain `conclave`, one of these reasons, and \
-the metadata that is listed here.
-Decide by the reason: codes are shared by several, and the wording of messages may change.
-In a session, a frame that fails is answered by a `status` frame with the same content, and the stream goes on.
-The command line prints reason and remedy below the error.
+Every error status from Conclave carries a `google.rpc.ErrorInfo` with the domain `conclave`, one of these reasons, and \
+the metadata listed here.
+Branch on the reason: several reasons share each code, and the wording of messages may change.
+In a session, a frame that fails is answered by a `status` frame with the same content, and the stream continues.
+The command line prints the reason and a remedy below the error.
 
-A status without such an `ErrorInfo` comes from something in between: a lost connection, a proxy, another server.
-Of a write that ends so it is not known whether it happened.
+A status without such an `ErrorInfo` does not come from Conclave, but from a lost connection, a proxy or another server.
+A write that fails in this way may or may not have been applied.
 
-*Repeat* says whether the same request may be sent again as it is, and when.
-What was refused had no effect; only `OUTCOME_UNKNOWN`, `SESSION_EXPIRED` and `INTERNAL` leave that open.
+The *retry* column says whether and when the same request may be sent again unchanged.
+A failed request had no effect, except that `OUTCOME_UNKNOWN`, `SESSION_EXPIRED` and `INTERNAL` leave the outcome unknown.
 
-A retry policy of gRPC goes by the code alone.
-It also obeys `grpc-retry-pushback-ms`, which a refused call carries: the time in `RetryInfo`, or -1 where a repetition \
-could write twice.
-No answer comes from a connection that is lost, so repeat writes by a policy only if they have a `request_id`.
+A gRPC retry policy considers only the code, not the reason.
+It also obeys `grpc-retry-pushback-ms`, which a rejected call carries: the delay from `RetryInfo`, or -1 if a retry \
+could apply a write twice.
+A lost connection carries no such hint, so let a policy retry writes only if they have a `request_id`.
 
 ";
 
-/// What the comment of a reason says.
+/// The parts of an error reason's comment.
 struct Told {
     meaning: String,
     code: String,
@@ -40,7 +40,7 @@ struct Told {
 
 pub fn page(reasons: &[(ErrorReason, String)]) -> String {
     let mut page =
-        INTRODUCTION.to_owned() + &head(["reason", "code", "what it means", "repeat", "what to do", "metadata"]);
+        INTRODUCTION.to_owned() + &head(["reason", "code", "meaning", "retry", "remedy", "metadata"]);
     for (reason, comment) in reasons.iter().filter(|(reason, _)| *reason != ErrorReason::Unspecified) {
         let told = Told::read(comment).unwrap_or_else(|| panic!("the comment of {reason:?} names no code: {comment}"));
         let name = reason.as_str_name().trim_start_matches("ERROR_REASON_");
@@ -54,7 +54,7 @@ pub fn page(reasons: &[(ErrorReason, String)]) -> String {
 }
 
 impl Told {
-    /// None if no sentence begins with a code.
+    /// Parses a reason's comment; `None` if no sentence begins with a status code.
     fn read(comment: &str) -> Option<Told> {
         let text = comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentences: Vec<&str> = text.trim_end_matches('.').split(". ").collect();
@@ -73,13 +73,13 @@ impl Told {
     }
 }
 
-/// Codes are the only words of a comment in capitals.
+/// True if the sentence begins with a status code, the only kind of word that these comments write in capitals.
 fn begins_with_code(sentence: &str) -> bool {
     let word = sentence.split([' ', ';']).next().unwrap_or_default();
     word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
 }
 
-/// Whether the same request may be sent again, and when.
+/// Returns the text that says whether and when the same request may be retried.
 fn repeat(reason: ErrorReason) -> &'static str {
     match reason {
         ErrorReason::NotLeader | ErrorReason::NoLeader | ErrorReason::StaleEpoch | ErrorReason::Draining => {
@@ -90,57 +90,57 @@ fn repeat(reason: ErrorReason) -> &'static str {
         ErrorReason::NotApplied => "yes, as a new frame",
         ErrorReason::TokenMissing | ErrorReason::TokenInvalid | ErrorReason::TokenExpired => "yes, with a valid token",
         ErrorReason::WindowExceeded => "yes, once replies are acknowledged",
-        ErrorReason::QueueClosed => "yes, once it is open",
-        ErrorReason::QueueNotEmpty => "yes, once it is empty",
+        ErrorReason::QueueClosed => "yes, once the queue is open",
+        ErrorReason::QueueNotEmpty => "yes, once the queue is empty",
         ErrorReason::QueueLimit
         | ErrorReason::QueueFull
         | ErrorReason::SubscriptionLimit
         | ErrorReason::DocumentLimit
         | ErrorReason::VersionLimit
-        | ErrorReason::ParticipantLimit => "yes, once there is room",
+        | ErrorReason::ParticipantLimit => "yes, once below the limit",
         ErrorReason::ParticipantNameHeld => "yes, once the name is free",
         ErrorReason::NotYetAvailable => "yes, after the upgrade",
         _ => "no",
     }
 }
 
-/// What to do where the comment does not say; empty where it does.
+/// Returns the remedy for a reason whose comment gives none; empty for the other reasons.
 fn remedy(reason: ErrorReason) -> &'static str {
     match reason {
         ErrorReason::FieldInvalid | ErrorReason::NameInvalid | ErrorReason::UpdateInvalid => {
-            "Mend the field as `rule` says."
+            "Correct the field so that it satisfies `rule`."
         }
         ErrorReason::TooLarge => "Send less at once; see [limits](limits.md).",
-        ErrorReason::TokenInvalid => "Use a token of this cluster, as `conclave token create` makes them.",
-        ErrorReason::ScopeMissing => "Use a token that grants what `needs` names.",
+        ErrorReason::TokenInvalid => "Create a token for this cluster with `conclave token create`.",
+        ErrorReason::ScopeMissing => "Use a token with the scope named in `needs`.",
         ErrorReason::RoomNotFound => "Create the room.",
         ErrorReason::RoomExists | ErrorReason::QueueExists | ErrorReason::DocumentExists => {
-            "Use what is there, or another name."
+            "Use the existing resource, or choose another name."
         }
-        ErrorReason::QueueNotFound => "Create the queue, or leave `create` as it is.",
+        ErrorReason::QueueNotFound => "Create the queue, or leave `create` at its default.",
         ErrorReason::DocumentNotFound => {
-            "Create the document by a first update, or look for its path. Do not reuse a copy of a deleted one."
+            "Check the path, or create the document with an update. Do not reuse a copy of a deleted document."
         }
-        ErrorReason::DeliveryUnknown => "Name deliveries as the receive returned them.",
+        ErrorReason::DeliveryUnknown => "Use the delivery ids that the receive returned.",
         ErrorReason::QueueLimit => "Delete queues that are not used, or use another room.",
         ErrorReason::DocumentLimit => "Delete documents, or use another room.",
         ErrorReason::HelloExpected => "Begin each stream with one `hello`.",
-        ErrorReason::SequenceInvalid => "Count frames up, over all streams of the session.",
+        ErrorReason::SequenceInvalid => "Keep increasing the sequence across all streams of the session.",
         ErrorReason::OtherRoom => "Open a session for each room.",
         ErrorReason::ResumeTokenInvalid => "Start a new session.",
-        ErrorReason::SubscriptionLimit => "End subscriptions, or watch the whole room with one.",
-        ErrorReason::StaleEpoch => "Nothing: the gateway waits for the newer map and asks again.",
+        ErrorReason::SubscriptionLimit => "Unsubscribe, or watch the whole room with one subscription.",
+        ErrorReason::StaleEpoch => "None needed: the gateway waits for the newer map and retries.",
         ErrorReason::Overloaded => "Wait, then send more slowly.",
-        ErrorReason::Draining => "Connect again; another process answers.",
-        ErrorReason::Unimplemented => "Do without it, or upgrade the cluster.",
+        ErrorReason::Draining => "Reconnect to reach another process.",
+        ErrorReason::Unimplemented => "Avoid the feature, or upgrade the cluster.",
         ErrorReason::Internal => "Look for errors in the logs of hosts and gateways.",
-        ErrorReason::DocumentTooLarge => "Begin another document.",
+        ErrorReason::DocumentTooLarge => "Continue in a new document.",
         ErrorReason::VersionNotFound => "List the versions.",
-        ErrorReason::ParticipantNotFound => "List who is attached; attach again if it was you.",
+        ErrorReason::ParticipantNotFound => "List the participants; if yours is missing, attach it again.",
         ErrorReason::ParticipantNameHeld => {
-            "Wait for the lease to end, take the name over with `replace`, or use another."
+            "Wait for the other lease to expire, take over the name with `replace`, or use another name."
         }
-        ErrorReason::ParticipantLimit => "Wait until somebody leaves, or use another room.",
+        ErrorReason::ParticipantLimit => "Wait until a participant leaves, or use another room.",
         _ => "",
     }
 }

@@ -1,4 +1,5 @@
-//! The page of limits: every constant of `conclave_types::limits` in words, who holds it, and what happens beyond it.
+//! Generates `docs/limits.md`: every constant of `conclave_types::limits`, the component that enforces it, and what
+//! happens when it is exceeded.
 
 use std::ops::RangeInclusive;
 
@@ -10,29 +11,29 @@ use crate::v1::ErrorReason;
 const INTRODUCTION: &str = "\
 # Limits
 
-Made of [limits.rs](../crates/types/src/limits.rs) by a test; change the constants there.
+Generated from [limits.rs](../crates/types/src/limits.rs) by a test; edit the constants there.
 
-A session is told what it may do by `Welcome`, others by `GetLimits`: a client should keep to that instead of numbers of its own.
-What a queue or a room was told to do stands in the resource itself.
-Whoever goes beyond a limit gets the [error](errors.md) that is named here, with `field`, `limit` and `actual` in its \
-metadata where it is about a size.
-Where no default is given, the limit is the same for everybody.
+A session gets its limits from `Welcome`, and other clients from `GetLimits`. Use those values instead of hard-coding them.
+The configured limits of a queue or a room are fields of that resource.
+A request that exceeds a limit gets the [error](errors.md) named here. For size limits, the error's metadata has \
+`field`, `limit` and `actual`.
+A limit without a default is the same for all clients.
 ";
 
 /// One line of a table.
 struct Limit {
     what: &'static str,
-    /// The constants that it stands on, separated by blanks.
+    /// Names of the constants that define the limit, separated by spaces.
     constants: &'static str,
     default: String,
     range: String,
     by: &'static str,
     beyond: String,
-    /// The field that tells it, from a message on; empty if none does.
+    /// Path of the API field that reports the limit, starting with a message name; empty if there is none.
     told: &'static str,
 }
 
-/// One that every host holds, and refuses what is too large.
+/// Creates a limit that hosts enforce by returning TOO_LARGE.
 fn limit(what: &'static str, constants: &'static str, range: String) -> Limit {
     let beyond = reason(ErrorReason::TooLarge);
     Limit { what, constants, default: String::new(), range, by: "host", beyond, told: "" }
@@ -51,7 +52,7 @@ impl Limit {
         Limit { beyond: reason(with), ..self }
     }
 
-    /// Nobody is refused, but this happens.
+    /// Describes the effect of exceeding a limit that causes no error.
     fn then(self, happens: &str) -> Limit {
         Limit { beyond: happens.to_owned(), ..self }
     }
@@ -65,7 +66,7 @@ pub fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for (title, limits) in groups() {
         page += &format!("\n## {title}\n\n");
-        page += &head(["what", "default", "range", "held by", "beyond it", "told by"]);
+        page += &head(["limit", "default", "range", "enforced by", "when exceeded", "reported in"]);
         for limit in limits {
             let told = if limit.told.is_empty() { String::new() } else { format!("`{}`", limit.told) };
             page += &row([limit.what, &limit.default, &limit.range, limit.by, &limit.beyond, &told]);
@@ -99,7 +100,7 @@ fn sessions() -> Vec<Limit> {
         )
         .refused(ErrorReason::WindowExceeded)
         .told("Welcome.limits.max_unacknowledged_frames"),
-        limit("bytes of those frames", "MAX_UNACKNOWLEDGED_BYTES", to(bytes(MAX_UNACKNOWLEDGED_BYTES as u64)))
+        limit("unacknowledged frame bytes", "MAX_UNACKNOWLEDGED_BYTES", to(bytes(MAX_UNACKNOWLEDGED_BYTES as u64)))
             .refused(ErrorReason::WindowExceeded)
             .told("Welcome.limits.max_unacknowledged_bytes"),
         limit("how long a session is kept after its last durable frame", "SESSION_EXPIRY_MS", time(SESSION_EXPIRY_MS))
@@ -117,13 +118,13 @@ fn calls() -> Vec<Limit> {
             .by("gateway, host")
             .told("Welcome.limits.max_request_bytes"),
         limit("a `request_id`", "MAX_REQUEST_ID_BYTES", to(bytes(MAX_REQUEST_ID_BYTES as u64))),
-        limit("how long its outcome is kept", "REQUEST_ID_EXPIRY_MS", time(REQUEST_ID_EXPIRY_MS))
-            .then("the same id stands for a new request"),
-        limit("resources of one page", "DEFAULT_PAGE_SIZE MAX_PAGE_SIZE", to(count(MAX_PAGE_SIZE.into())))
+        limit("how long a request's result is stored", "REQUEST_ID_EXPIRY_MS", time(REQUEST_ID_EXPIRY_MS))
+            .then("the same id counts as a new request"),
+        limit("resources per page", "DEFAULT_PAGE_SIZE MAX_PAGE_SIZE", to(count(MAX_PAGE_SIZE.into())))
             .default(count(DEFAULT_PAGE_SIZE.into()))
             .by("gateway, host")
             .refused(ErrorReason::FieldInvalid),
-        limit("bytes of one page", "MAX_PAGE_BYTES", to(bytes(MAX_PAGE_BYTES as u64)))
+        limit("bytes per page", "MAX_PAGE_BYTES", to(bytes(MAX_PAGE_BYTES as u64)))
             .by("gateway, host")
             .then("the next page has the rest"),
     ]
@@ -131,16 +132,16 @@ fn calls() -> Vec<Limit> {
 
 fn rooms() -> Vec<Limit> {
     vec![
-        limit("entries of metadata, of annotations, of headers", "MAX_LABELS", to(count(MAX_LABELS as u64))),
+        limit("entries in metadata, annotations or headers", "MAX_LABELS", to(count(MAX_LABELS as u64))),
         limit("the key of such an entry", "MAX_LABEL_KEY_BYTES", to(bytes(MAX_LABEL_KEY_BYTES as u64))),
-        limit("its value", "MAX_LABEL_VALUE_BYTES", to(bytes(MAX_LABEL_VALUE_BYTES as u64))),
+        limit("the value of such an entry", "MAX_LABEL_VALUE_BYTES", to(bytes(MAX_LABEL_VALUE_BYTES as u64))),
         limit(
             "messages in the room's log",
             "DEFAULT_MAX_MESSAGES MAX_MESSAGES_RANGE",
             range(MAX_MESSAGES_RANGE, count),
         )
         .default(count(DEFAULT_MAX_MESSAGES))
-        .then("the oldest go")
+        .then("the oldest are deleted")
         .told("Room.message_retention.max_messages"),
         limit(
             "bytes of the room's log",
@@ -148,18 +149,18 @@ fn rooms() -> Vec<Limit> {
             range(MAX_LOG_BYTES_RANGE, bytes),
         )
         .default(bytes(DEFAULT_MAX_LOG_BYTES))
-        .then("the oldest go")
+        .then("the oldest are deleted")
         .told("Room.message_retention.max_bytes"),
-        limit("age of a message in it", "LOG_AGE_RANGE_MS", range(LOG_AGE_RANGE_MS, time))
-            .default("no bound".to_owned())
-            .then("the oldest go")
+        limit("age of a message in the room's log", "LOG_AGE_RANGE_MS", range(LOG_AGE_RANGE_MS, time))
+            .default("no limit".to_owned())
+            .then("the oldest are deleted")
             .told("Room.message_retention.max_age"),
         limit(
-            "documents' names that changed, for watchers who come back",
+            "document name changes kept for resuming watchers",
             "MAX_DOCUMENT_CHANGES",
             to(count(MAX_DOCUMENT_CHANGES)),
         )
-        .then("a `Gap` says that some are missing"),
+        .then("a `Gap` reports the missing changes"),
     ]
 }
 
@@ -174,19 +175,19 @@ fn queues() -> Vec<Limit> {
             .refused(ErrorReason::QueueFull)
             .told("Queue.settings.max_items"),
         limit("bytes of a queue", "MAX_QUEUE_BYTES", to(bytes(MAX_QUEUE_BYTES)))
-            .default("no bound".to_owned())
+            .default("no limit".to_owned())
             .refused(ErrorReason::QueueFull)
             .told("Queue.settings.max_bytes"),
         setting(limit("lease of a delivery", "DEFAULT_LEASE_MS LEASE_RANGE_MS", range(LEASE_RANGE_MS, time)))
             .default(time(DEFAULT_LEASE_MS))
             .told("Queue.settings.lease"),
-        limit("deliveries out at once", "DEFAULT_MAX_IN_FLIGHT MAX_IN_FLIGHT_RANGE", range(in_flight, count))
+        limit("deliveries in flight", "DEFAULT_MAX_IN_FLIGHT MAX_IN_FLIGHT_RANGE", range(in_flight, count))
             .default(count(DEFAULT_MAX_IN_FLIGHT.into()))
             .then("receivers wait")
             .told("Queue.settings.max_in_flight"),
         limit("deliveries of an item", "DEFAULT_MAX_ATTEMPTS MAX_MAX_ATTEMPTS", to(count(MAX_MAX_ATTEMPTS.into())))
             .default(count(DEFAULT_MAX_ATTEMPTS.into()))
-            .then("it becomes a dead letter")
+            .then("the item is dead-lettered")
             .told("Queue.settings.max_attempts"),
         setting(limit("longest backoff", "DEFAULT_MAX_BACKOFF_MS MAX_BACKOFF_MS", to(time(MAX_BACKOFF_MS))))
             .default(time(DEFAULT_MAX_BACKOFF_MS))
@@ -221,7 +222,7 @@ fn items() -> Vec<Limit> {
             .refused(ErrorReason::FieldInvalid),
         limit("a group's name", "MAX_GROUP_BYTES", to(bytes(MAX_GROUP_BYTES as u64))),
         limit("a `message_id`", "MAX_MESSAGE_ID_BYTES", to(bytes(MAX_MESSAGE_ID_BYTES as u64))),
-        limit("what a consumer says about a failure", "MAX_REASON_BYTES", to(bytes(MAX_REASON_BYTES as u64))),
+        limit("the reason given with a nack", "MAX_REASON_BYTES", to(bytes(MAX_REASON_BYTES as u64))),
     ]
 }
 
@@ -229,31 +230,31 @@ fn documents() -> Vec<Limit> {
     vec![
         limit("one update, and one patch", "MAX_UPDATE_BYTES", to(bytes(MAX_UPDATE_BYTES as u64)))
             .told("Welcome.limits.max_update_bytes"),
-        limit("what an editor writes at once", "UPDATE_PART_BYTES", to(bytes(UPDATE_PART_BYTES as u64)))
+        limit("one write by a Yjs editor", "UPDATE_PART_BYTES", to(bytes(UPDATE_PART_BYTES as u64)))
             .by("gateway")
-            .then("it is cut into several updates, but for a single value"),
+            .then("it is split into several updates, unless it is a single value"),
         limit("Yjs clients that one update names", "MAX_UPDATE_CLIENTS", to(count(MAX_UPDATE_CLIENTS as u64)))
             .refused(ErrorReason::UpdateInvalid),
-        limit("how deep its values are nested", "MAX_UPDATE_NESTING", to(count(MAX_UPDATE_NESTING as u64)))
+        limit("nesting depth of an update's values", "MAX_UPDATE_NESTING", to(count(MAX_UPDATE_NESTING as u64)))
             .refused(ErrorReason::UpdateInvalid),
-        limit("how long copies of a deleted document are known", "FORMER_DOCUMENT_MS", time(FORMER_DOCUMENT_MS))
-            .then("an editor that brings one makes the document again"),
+        limit("how long copies of a deleted document are rejected", "FORMER_DOCUMENT_MS", time(FORMER_DOCUMENT_MS))
+            .then("an editor with such a copy recreates the document"),
         limit("a document", "MAX_DOCUMENT_BYTES", to(bytes(MAX_DOCUMENT_BYTES)))
             .refused(ErrorReason::DocumentTooLarge)
             .told("Welcome.limits.max_document_bytes"),
-        limit("a document's JSON in one answer, or page", "MAX_JSON_BYTES", to(bytes(MAX_JSON_BYTES as u64))),
+        limit("a document's JSON in one response or page", "MAX_JSON_BYTES", to(bytes(MAX_JSON_BYTES as u64))),
         limit("documents of a room", "MAX_DOCUMENTS_PER_ROOM", to(count(MAX_DOCUMENTS_PER_ROOM.into())))
             .refused(ErrorReason::DocumentLimit),
-        limit("versions of a document that people save", "MAX_SAVED_VERSIONS", to(count(MAX_SAVED_VERSIONS as u64)))
+        limit("saved versions of a document", "MAX_SAVED_VERSIONS", to(count(MAX_SAVED_VERSIONS as u64)))
             .refused(ErrorReason::VersionLimit),
-        limit("versions that the cluster makes", "MAX_AUTOMATIC_VERSIONS", to(count(MAX_AUTOMATIC_VERSIONS as u64)))
-            .then("some of the older ones go"),
+        limit("automatic document versions", "MAX_AUTOMATIC_VERSIONS", to(count(MAX_AUTOMATIC_VERSIONS as u64)))
+            .then("some older versions are deleted"),
         limit("bytes of a document's versions", "MAX_VERSIONS_BYTES", to(bytes(MAX_VERSIONS_BYTES)))
             .refused(ErrorReason::VersionLimit),
         limit("a version's label", "MAX_VERSION_LABEL_BYTES", to(bytes(MAX_VERSION_LABEL_BYTES as u64))),
         limit("an awareness payload", "MAX_AWARENESS_BYTES", to(bytes(MAX_AWARENESS_BYTES as u64))),
-        limit("how long it is kept for those who come later", "AWARENESS_EXPIRY_MS", time(AWARENESS_EXPIRY_MS))
-            .then("it is forgotten"),
+        limit("how long awareness is kept for later joiners", "AWARENESS_EXPIRY_MS", time(AWARENESS_EXPIRY_MS))
+            .then("the awareness is dropped"),
     ]
 }
 
@@ -262,11 +263,11 @@ fn messages_and_participants() -> Vec<Limit> {
         limit("a message's body", "MAX_MESSAGE_BYTES", to(bytes(MAX_MESSAGE_BYTES as u64)))
             .told("Welcome.limits.max_message_bytes"),
         limit("a message's type", "MAX_MESSAGE_TYPE_BYTES", to(bytes(MAX_MESSAGE_TYPE_BYTES as u64))),
-        limit("participants that an ephemeral message names", "MAX_RECEIVERS", to(count(MAX_RECEIVERS as u64))),
+        limit("named recipients of an ephemeral message", "MAX_RECEIVERS", to(count(MAX_RECEIVERS as u64))),
         limit("participants in a room", "MAX_PARTICIPANTS", to(count(MAX_PARTICIPANTS as u64)))
             .refused(ErrorReason::ParticipantLimit),
         limit("a participant's role", "MAX_ROLE_BYTES", to(bytes(MAX_ROLE_BYTES as u64))),
-        limit("a participant's attributes together", "MAX_ATTRIBUTES_BYTES", to(bytes(MAX_ATTRIBUTES_BYTES as u64))),
+        limit("all attributes of a participant", "MAX_ATTRIBUTES_BYTES", to(bytes(MAX_ATTRIBUTES_BYTES as u64))),
         limit(
             "a participant's lease",
             "DEFAULT_PRESENCE_LEASE_MS PRESENCE_LEASE_RANGE_MS",
@@ -279,17 +280,17 @@ fn messages_and_participants() -> Vec<Limit> {
 }
 
 fn cluster() -> Vec<Limit> {
-    let fixed = "it is so for ever";
+    let fixed = "the number is fixed";
     vec![
-        limit("slots that rooms fall into", "SLOTS", count(SLOTS.into())).by("everybody").then(fixed),
+        limit("hash slots for rooms", "SLOTS", count(SLOTS.into())).by("all nodes").then(fixed),
         limit("shards of a cluster", "MAX_SHARDS", format!("a power of two {}", to(count(MAX_SHARDS.into()))))
             .default("128".to_owned())
             .by("configuration")
             .then("the host does not start"),
         limit("commands of one log entry", "MAX_BATCH_COMMANDS", to(count(MAX_BATCH_COMMANDS as u64)))
-            .then("the next entry takes them"),
+            .then("the rest goes into the next entry"),
         limit("bytes of one log entry", "MAX_BATCH_BYTES", to(bytes(MAX_BATCH_BYTES as u64)))
-            .then("the next entry takes them"),
+            .then("the rest goes into the next entry"),
     ]
 }
 
@@ -298,14 +299,14 @@ fn reason(reason: ErrorReason) -> String {
 }
 
 fn to(most: String) -> String {
-    format!("to {most}")
+    format!("up to {most}")
 }
 
 fn range(range: RangeInclusive<u64>, written: fn(u64) -> String) -> String {
     format!("{} to {}", written(*range.start()), written(*range.end()))
 }
 
-/// In thousands, as people write them.
+/// Formats a number with thousands separators.
 fn count(number: u64) -> String {
     match number {
         0..1_000 => number.to_string(),
@@ -321,7 +322,7 @@ fn time(ms: u64) -> String {
     in_units(ms, &[(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s"), (1, "ms")])
 }
 
-/// In the largest unit that leaves no rest.
+/// Formats a number in the largest unit that divides it exactly.
 fn in_units(number: u64, units: &[(u64, &str)]) -> String {
     let (size, unit) = units.iter().find(|(size, _)| number.is_multiple_of(*size)).expect("the last unit is 1");
     format!("{} {unit}", count(number / size))

@@ -1,4 +1,4 @@
-//! The public package as a reader of the reference sees it: services, calls, messages and enums, with their comments.
+//! Reads the public package's descriptor into services, calls, messages and enums, with their comments.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use prost_types::{
 const PACKAGE: &str = "conclave.v1";
 const WITH_COMMENTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public_with_comments.binpb"));
 
-// Field numbers of descriptor.proto, of which the paths to an element consist.
+// Field numbers from descriptor.proto, which make up the source location path of an element.
 const FILE_MESSAGE: i32 = 4;
 const FILE_ENUM: i32 = 5;
 const FILE_SERVICE: i32 = 6;
@@ -24,9 +24,9 @@ const SERVICE_METHOD: i32 = 2;
 
 /// Everything that the package declares.
 pub struct Package {
-    /// By file, each in its own order.
+    /// Services, ordered by file and then by declaration.
     pub services: Vec<Service>,
-    /// Messages and enums by name; a nested one has the name of its message before its own, as in `Room.State`.
+    /// Messages and enums by name. A nested type is prefixed with its parent's name, as in `Room.State`.
     pub types: BTreeMap<String, Declared>,
 }
 
@@ -60,21 +60,21 @@ pub struct Field {
     pub comment: String,
     pub number: i32,
     pub holds: Holds,
-    /// The oneof that it belongs to, if any.
+    /// Name of the oneof that the field belongs to, if any.
     pub one_of: Option<String>,
 }
 
-/// What a field may hold.
+/// A field's cardinality and type.
 pub enum Holds {
     One(Kind),
-    /// One whose absence means something.
+    /// A field declared `optional`, whose absence is meaningful.
     Optional(Kind),
     Many(Kind),
     Map(Kind, Kind),
 }
 
 pub enum Kind {
-    /// `string`, `uint64` and so on.
+    /// A scalar type such as `string` or `uint64`.
     Scalar(&'static str),
     /// A message or enum of the package.
     Own(String),
@@ -89,7 +89,7 @@ pub struct Value {
 }
 
 impl Package {
-    /// The one that clients are given.
+    /// Reads the public package, `conclave.v1`.
     pub fn public() -> Package {
         let set = FileDescriptorSet::decode(WITH_COMMENTS).expect("the build wrote a descriptor set");
         let mut package = Package { services: Vec::new(), types: BTreeMap::new() };
@@ -108,7 +108,7 @@ impl Package {
         package
     }
 
-    /// `within` is empty, or the name of the message around it and a dot.
+    /// Adds a message and its nested types. `within` is empty, or the parent message's name followed by a dot.
     fn add_message(&mut self, within: &str, message: &DescriptorProto, path: &[i32], comments: &Comments) {
         let name = format!("{within}{}", message.name());
         let inside = format!("{name}.");
@@ -166,7 +166,7 @@ fn holds(field: &FieldDescriptorProto, message: &DescriptorProto) -> Holds {
     }
 }
 
-/// An optional field stands in a oneof that nobody wrote.
+/// Returns the name of the field's oneof, ignoring the synthetic oneof of an `optional` field.
 fn one_of(field: &FieldDescriptorProto, message: &DescriptorProto) -> Option<String> {
     let index = field.oneof_index.filter(|_| !field.proto3_optional())?;
     Some(message.oneof_decl[index as usize].name().to_owned())
@@ -203,12 +203,12 @@ fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| options.map_entry())
 }
 
-/// The name inside the package; none for one of another package.
+/// Strips the package prefix from a type name; `None` for a type of another package.
 fn local_name(full: &str) -> Option<&str> {
     full.strip_prefix('.')?.strip_prefix(PACKAGE)?.strip_prefix('.')
 }
 
-/// The comments of one file by the path to their element, each in one line.
+/// The comments of one file, keyed by the location path of their element and each joined into one line.
 struct Comments(BTreeMap<Vec<i32>, String>);
 
 impl Comments {

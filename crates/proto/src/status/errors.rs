@@ -1,4 +1,4 @@
-//! What can go wrong, and how it is said: reason, words, metadata.
+//! Constructors of API errors, each with its reason, message and metadata.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ impl ApiError {
         ApiError::new(ErrorReason::Malformed, what.to_string())
     }
 
-    /// `rule` reads after the field's name: "must be 1 to 128".
+    /// `rule` is phrased to follow the field's name, for example "must be 1 to 128".
     pub fn field_invalid(field: &str, rule: &str) -> Self {
         ApiError::new(ErrorReason::FieldInvalid, format!("{field} {rule}")).with("field", field).with("rule", rule)
     }
@@ -26,7 +26,7 @@ impl ApiError {
         ApiError::new(ErrorReason::NameInvalid, error.to_string()).with("field", error.field).with("rule", error.rule)
     }
 
-    /// One field of a request is over its limit; both in bytes, or both in elements.
+    /// Error for a request field over its limit. `limit` and `actual` have the same unit: bytes or elements.
     pub fn too_large(field: &str, limit: usize, actual: usize) -> Self {
         let message = format!("{field} is over its limit of {limit}: {actual}");
         ApiError::new(ErrorReason::TooLarge, message).with("field", field).with("limit", limit).with("actual", actual)
@@ -49,7 +49,7 @@ impl ApiError {
         ApiError::new(ErrorReason::TokenExpired, "the token has expired: ask for a new one")
     }
 
-    /// `needs` as the scope is written in the documentation of the method, for example `queues.send`.
+    /// `needs` is the missing scope as the method's documentation writes it, for example `queues.send`.
     pub fn scope_missing(needs: &str) -> Self {
         ApiError::new(ErrorReason::ScopeMissing, format!("the token does not allow this: it needs {needs}"))
             .with("needs", needs)
@@ -83,7 +83,7 @@ impl ApiError {
         ApiError::new(ErrorReason::SubscriptionLimit, message).with("limit", MAX_SUBSCRIPTIONS)
     }
 
-    /// `revision` is the room's present one.
+    /// `revision` is the room's current revision.
     pub fn cursor_ahead(after_revision: u64, revision: u64) -> Self {
         let message = format!("after_revision {after_revision} is beyond the room's revision {revision}");
         ApiError::new(ErrorReason::CursorAhead, message)
@@ -95,7 +95,7 @@ impl ApiError {
         ApiError::new(ErrorReason::DocumentNotFound, format!("the document {path} does not exist"))
     }
 
-    /// Who opens the document has a copy of another one that was there.
+    /// Error for a client whose local copy belongs to a deleted or renamed document at this path.
     pub fn document_gone(path: &str) -> Self {
         let message = format!(
             "the document {path} was deleted or renamed, and what you have is a copy of it; open it without that copy to \
@@ -112,7 +112,7 @@ impl ApiError {
         ApiError::new(ErrorReason::DocumentLimit, "the room holds as many documents as it may")
     }
 
-    /// Both in bytes; `actual` is what the document would have.
+    /// `limit` and `actual` are in bytes; `actual` is the size that the document would reach.
     pub fn document_too_large(limit: u64, actual: u64) -> Self {
         let message = format!("the document would be over its limit of {limit} bytes: {actual}");
         ApiError::new(ErrorReason::DocumentTooLarge, message).with("limit", limit).with("actual", actual)
@@ -123,7 +123,7 @@ impl ApiError {
         ApiError::new(ErrorReason::NeedSync, message)
     }
 
-    /// `rule` reads after the field's name, as in [`ApiError::field_invalid`].
+    /// `rule` is phrased to follow the field's name, as in [`ApiError::field_invalid`].
     pub fn update_invalid(field: &str, rule: &str) -> Self {
         ApiError::new(ErrorReason::UpdateInvalid, format!("{field} {rule}")).with("field", field).with("rule", rule)
     }
@@ -197,7 +197,8 @@ impl ApiError {
         error.with("method", name).with("feature_level", level).with("old_hosts", old_hosts)
     }
 
-    /// A bug in `what`. It is logged here, with the trace id of a traced call; the client learns only where to look.
+    /// Error for a bug in `what`. The bug is logged here, with the trace id if the call is traced; the client is only
+    /// referred to the logs.
     pub fn internal(what: &str) -> Self {
         tracing::error!(what, "a call ends with INTERNAL");
         ApiError::new(
