@@ -1,4 +1,4 @@
-//! Tells the binary which commit it was built from.
+//! Embeds the git commit of the build in the binary.
 
 use std::process::Command;
 

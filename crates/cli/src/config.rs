@@ -1,11 +1,11 @@
-//! Configuration of the roles: flags over environment over a TOML file over defaults.
+//! Loads the host and gateway configuration. Precedence, highest first: flags, environment, TOML file, defaults.
 //!
-//! Every option stands once, in [`options`], with its unit, range, default and the version it came in; flags, variables,
-//! file and sample are all held against that table. A name that is not in it is refused with the nearest one that is,
-//! because a misspelt option that is ignored shows only in production.
+//! Every option is defined once, in [`options`], with its unit, range, default and the version that introduced it.
+//! Flags, variables, the file and the sample are all checked against that table. An unknown name is rejected with the
+//! closest known name, because an ignored misspelt option would only be noticed in production.
 //!
-//! Settings that must agree on every node of a cluster are apart, in [`ClusterConfig`]. What `load_*` returns is valid:
-//! nobody checks it again.
+//! Settings that must be equal on every node of a cluster are in [`ClusterConfig`]. The `load_*` functions return
+//! validated values, so callers do not check them again.
 
 mod address;
 mod dev;
@@ -29,44 +29,44 @@ pub use error::{ConfigError, Source};
 use layers::Layers;
 pub use sample::sample;
 
-/// What the role `host` runs with.
+/// Configuration of the `host` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostConfig {
-    /// Where the internal listener binds; port 0 lets the system choose.
+    /// Bind address of the internal listener; port 0 lets the system choose.
     pub listen: Address,
-    /// What other nodes are told to connect to; none means the address that was bound.
+    /// Address advertised to other nodes; `None` means the bound address.
     pub advertise: Option<Address>,
     /// The data folder.
     pub data: PathBuf,
-    /// How this host finds its cluster when its data folder does not know one yet.
+    /// Method of finding the cluster when the data folder does not belong to one yet.
     pub bootstrap: Bootstrap,
     /// The failure zone, for spreading replicas; empty when there is only one.
     pub zone: String,
-    /// How much Raft log it keeps.
+    /// Limits on the size of the Raft log.
     pub log_bounds: LogBounds,
-    /// Whether it may listen beyond loopback without TLS.
+    /// True if the host may listen on a non-loopback address without TLS.
     pub insecure: bool,
-    /// The log filter, as `tracing` understands it.
+    /// Log filter in `tracing` syntax.
     pub log: String,
     pub log_format: LogFormat,
     pub cluster: ClusterConfig,
 }
 
-/// What every host of a cluster must be given alike.
+/// Settings that must be equal on every host of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Shared secret that nodes show each other.
+    /// Shared secret with which nodes authenticate to each other.
     pub token: ClusterToken,
-    /// Shards of a new cluster; an existing one keeps its own.
+    /// Number of shards of a new cluster; an existing cluster keeps its number.
     pub shards: u16,
     /// First project of a new cluster.
     pub project: ProjectId,
     pub timings: RaftTimings,
-    /// How long a document is edited before it becomes a version by itself; none for never.
+    /// Editing time after which a document version is saved automatically; `None` disables automatic versions.
     pub version_interval: Option<Duration>,
 }
 
-/// How quickly groups notice a lost leader.
+/// Heartbeat and election timeouts, which determine how quickly a Raft group detects a lost leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftTimings {
     pub heartbeat: Duration,
@@ -76,7 +76,7 @@ pub struct RaftTimings {
 }
 
 impl RaftTimings {
-    /// What the options default to: a dead leader is replaced in 1.5 to 1.8 s.
+    /// Default timings: a dead leader is replaced in 1.5 to 1.8 s.
     pub const DEFAULT: RaftTimings = RaftTimings {
         heartbeat: Duration::from_millis(300),
         election_min: Duration::from_millis(600),
@@ -84,63 +84,63 @@ impl RaftTimings {
     };
 }
 
-/// How much of a shard's log a host keeps.
+/// Limits on how much of a shard's Raft log a host keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogBounds {
-    /// Entries after which it is shortened.
+    /// Number of entries after which the log is compacted.
     pub compact_after_entries: u64,
-    /// Entries that stay then.
+    /// Number of entries that remain after log compaction.
     pub keep_entries: u64,
 }
 
 impl LogBounds {
-    /// What the options default to.
+    /// Default values of the options.
     pub const DEFAULT: LogBounds = LogBounds { compact_after_entries: 50_000, keep_entries: 10_000 };
 }
 
-/// How a host with an empty data folder finds its cluster.
+/// Method by which a host with an empty data folder finds its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// Founds the cluster together with these hosts, itself among them.
+    /// Creates a new cluster from these hosts, which include this host.
     Found { hosts: Vec<Address> },
     /// Joins the cluster of any of these hosts.
     Join { through: Vec<Address> },
-    /// Is in one already: the data folder says which.
+    /// The host already belongs to the cluster recorded in its data folder.
     Known,
 }
 
-/// What the role `gateway` runs with.
+/// Configuration of the `gateway` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GatewayConfig {
-    /// Where clients connect; port 0 lets the system choose.
+    /// Address that clients connect to; port 0 lets the system choose.
     pub listen: Address,
     /// Internal addresses of some hosts, to ask for the shard map; at least one.
     pub hosts: Vec<Address>,
-    /// Whether it may listen beyond loopback without TLS.
+    /// True if the gateway may listen on a non-loopback address without TLS.
     pub insecure: bool,
-    /// Whether it serves gRPC reflection.
+    /// True if the gateway serves gRPC reflection.
     pub reflection: bool,
-    /// Whether it serves the page for browsers.
+    /// True if the gateway serves the web page.
     pub page: bool,
-    /// Whether it serves the page for Prometheus.
+    /// True if the gateway serves Prometheus metrics.
     pub metrics: bool,
-    /// Name of the cluster in the `aud` of tokens; none if `aud` is not read.
+    /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
-    /// The log filter, as `tracing` understands it.
+    /// Log filter in `tracing` syntax.
     pub log: String,
     pub log_format: LogFormat,
     /// Shared secret of the cluster.
     pub token: ClusterToken,
 }
 
-/// The environment of this process, without what is not text.
+/// Returns the environment variables of this process, skipping those that are not valid UTF-8.
 pub fn process_environment() -> Vec<(String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect()
 }
 
-/// Loads what `conclave host` runs with.
+/// Loads the configuration of `conclave host`.
 pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<HostConfig, ConfigError> {
     let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
     let (listen, insecure) = listener(&layers, &options::HOST_LISTEN, &options::HOST_INSECURE)?;
@@ -170,7 +170,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
     })
 }
 
-/// Loads what `conclave gateway` runs with.
+/// Loads the configuration of `conclave gateway`.
 pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Result<GatewayConfig, ConfigError> {
     let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
     let (listen, insecure) = listener(&layers, &options::GATEWAY_LISTEN, &options::GATEWAY_INSECURE)?;
@@ -188,7 +188,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
     })
 }
 
-/// Reads a list of internal addresses, as `--hosts` takes it.
+/// Parses the value of `--hosts`, a list of internal addresses.
 pub fn parse_hosts(text: &str) -> Result<Vec<Address>, ConfigError> {
     let place = || Source::Flag { flag: "--hosts".to_owned() };
     let invalid =
@@ -196,7 +196,7 @@ pub fn parse_hosts(text: &str) -> Result<Vec<Address>, ConfigError> {
     parse::addresses(text).map_err(invalid)
 }
 
-/// Reads the cluster token from a file, as `--cluster-token-file` takes it.
+/// Reads the cluster token from the file given by `--cluster-token-file`.
 pub fn read_token_file(path: &str) -> Result<ClusterToken, ConfigError> {
     let place = || Source::Flag { flag: "--cluster-token-file".to_owned() };
     let field = options::CLUSTER_TOKEN_FILE.field();
@@ -204,7 +204,7 @@ pub fn read_token_file(path: &str) -> Result<ClusterToken, ConfigError> {
     parse::token_file(path).map_err(invalid)
 }
 
-/// Where to listen, which beyond loopback needs a deliberate `insecure`.
+/// Returns the listen address and the `insecure` option, which a non-loopback address requires.
 fn listener(
     layers: &Layers,
     listen: &'static options::Spec,
@@ -237,7 +237,8 @@ fn bootstrap(layers: &Layers) -> Result<Bootstrap, ConfigError> {
     }
 }
 
-/// A host tells others an address at which they reach it, and finds itself in the list of founders by it.
+/// Checks that the host advertises an address that others can connect to, and that a founding host is listed in
+/// `initial_hosts` under that address.
 fn check_reachable(listen: &Address, advertise: Option<&Address>, bootstrap: &Bootstrap) -> Result<(), ConfigError> {
     if advertise.is_none() && listen.is_unspecified() {
         return Err(ConfigError::Missing {

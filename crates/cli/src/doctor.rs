@@ -1,8 +1,8 @@
-//! `conclave doctor`: looks at this machine and at the configuration that a role would start with.
+//! `conclave doctor`: checks this machine and the configuration that a host or gateway would start with.
 //!
-//! Each check is a pure judgement over a small reading, so that every mistake can be tried without being made; what
-//! takes the readings is thin. Nothing is changed: what is written to measure the disk has no name and goes with the
-//! process.
+//! Each check is a pure function of a small measurement, so tests can cover every failure without causing it. The code
+//! that takes the measurements is minimal. The command changes nothing: the disk is measured with an unnamed temporary
+//! file that disappears when the process exits.
 //!
 //! Start with [`Finding`], then the checks: [`machine`], [`disk`], [`folder`], [`port`] and [`peers()`].
 
@@ -27,7 +27,7 @@ use peers::Need;
 
 #[derive(Debug, Clone, Args)]
 pub struct DoctorArgs {
-    /// How findings are printed
+    /// Output format of the findings
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub output: Output,
     #[command(subcommand)]
@@ -36,13 +36,13 @@ pub struct DoctorArgs {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum DoctorRole {
-    /// Look at what `conclave host` would start with; takes the same flags
+    /// Check the machine and configuration for `conclave host`; takes the same flags
     Host(Box<HostFlags>),
-    /// Look at what `conclave gateway` would start with; takes the same flags
+    /// Check the machine and configuration for `conclave gateway`; takes the same flags
     Gateway(Box<GatewayFlags>),
 }
 
-/// Runs `conclave doctor`. A problem is an error, a warning is not.
+/// Runs `conclave doctor`. Fails if any check finds a problem; warnings do not fail the command.
 pub async fn run(arguments: DoctorArgs) -> Result<()> {
     let environment = config::process_environment();
     let findings = match &arguments.role {
@@ -73,7 +73,7 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
         Bootstrap::Found { hosts } => (addresses(hosts, own), Need::Nobody),
-        // A host that is in its cluster already is found by the others.
+        // Only a new host must reach a peer. A host that has already joined is contacted by the others.
         Bootstrap::Join { through } if known.is_none() => (addresses(through, own), Need::Somebody),
         Bootstrap::Join { through } => (addresses(through, own), Need::Nobody),
         Bootstrap::Known => (known.unwrap_or_default(), Need::Nobody),
@@ -90,7 +90,7 @@ async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
     findings
 }
 
-/// Without a configuration there is only the machine to look at.
+/// Reports the configuration error and runs only the machine checks.
 fn misconfigured(error: &ConfigError) -> Vec<Finding> {
     let remedy = "correct it; deploy/conclave.toml lists every option";
     vec![Finding::problem("configuration", error.to_string(), remedy), machine::processor(), machine::open_files()]
@@ -102,7 +102,7 @@ fn loaded() -> Finding {
 
 async fn on_disk(data: &Path) -> Vec<Finding> {
     let folder = disk::existing(data).to_owned();
-    // It waits for the disk, some dozens of times.
+    // The measurement blocks on several dozen disk syncs.
     let readings = tokio::task::spawn_blocking(move || (disk::space(&folder), disk::median_sync(&folder))).await;
     match readings {
         Ok((space, sync)) => vec![disk::judge_space(&space), disk::judge_sync(&sync)],
@@ -117,7 +117,7 @@ async fn peers(addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Fi
     findings
 }
 
-/// All but this host's own.
+/// Returns all addresses except this host's own.
 fn addresses(hosts: &[Address], own: &Address) -> Vec<String> {
     hosts.iter().filter(|host| *host != own).map(Address::to_string).collect()
 }

@@ -1,7 +1,8 @@
-//! What can be typed after `conclave`.
+//! Defines the command line of `conclave`.
 //!
-//! Flags of the roles are text here and become values in [`crate::config`], together with file and environment, so that
-//! one rule and one message serve all three. The client verbs have no other source and are parsed at once.
+//! Host and gateway flags stay strings here. [`crate::config`] parses them together with the file and the environment,
+//! so all three sources share the same validation and error messages. Client commands have no other source, so clap
+//! parses their flags directly.
 
 mod client;
 mod duration;
@@ -41,9 +42,9 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a whole cluster with a gateway in this process, on loopback
+    /// Run a complete development cluster with a gateway in this process, on loopback
     Dev(DevFlags),
-    /// Run a host: it holds replicas of rooms
+    /// Run a host, which stores replicas of rooms
     Host(Box<HostFlags>),
     /// Run a gateway: the stateless edge that clients connect to
     Gateway(GatewayFlags),
@@ -54,23 +55,23 @@ pub enum Command {
         #[command(subcommand)]
         command: RoomsCommand,
     },
-    /// Work inside a room
+    /// Use a room's queues, messages, documents and participants
     Room {
         #[command(flatten)]
         client: ClientFlags,
         #[command(subcommand)]
         command: RoomCommand,
     },
-    /// Make participant tokens, as an operator
+    /// Create participant tokens (needs the cluster token)
     Token {
         #[command(subcommand)]
         command: TokenCommand,
     },
-    /// Print the internal address of the host that leads a room's shard, as an operator
+    /// Print the internal address of the host that leads a room's shard (needs the cluster token)
     Leader(LeaderArgs),
-    /// Print hosts, their stores and what is wrong with their replicas, as an operator
+    /// Print the hosts, their stores and any replica problems (needs the cluster token)
     Status(StatusArgs),
-    /// Look at this machine and at what a role would start with: what is wrong, and what to do
+    /// Check this machine and a host or gateway configuration, and suggest fixes
     Doctor(DoctorArgs),
     /// Print version, commit and data format
     Version,
@@ -78,30 +79,30 @@ pub enum Command {
 
 #[derive(Debug, Clone, Args)]
 pub struct DevFlags {
-    /// How many hosts: 1 or 3
+    /// Number of hosts: 1 or 3
     #[arg(long, default_value = "3")]
     pub hosts: String,
     /// The data folder [default: conclave-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Keep data in a folder that is removed at the end
+    /// Keep data in a temporary folder that is removed on exit
     #[arg(long)]
     pub ephemeral: bool,
-    /// Shards of a new cluster: a power of two to 4096
+    /// Number of shards of a new cluster: a power of two up to 4096
     #[arg(long, default_value = "16")]
     pub shards: String,
-    /// Where the gateway listens, on loopback; port 0 lets the system choose
+    /// Loopback address for the gateway to listen on; port 0 lets the system choose
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7080")]
     pub listen: String,
     /// First project of a new cluster
     #[arg(long, default_value = "default")]
     pub project: String,
-    /// What is logged: a level or a filter. The groups of a cluster that is being born complain until all are there
+    /// Log level or filter. Raft logs warnings at startup until all hosts are up
     #[arg(long, default_value = "warn,openraft=error")]
     pub log: String,
 }
 
-/// What every role that is configured takes.
+/// Flags shared by `host` and `gateway`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct RoleFlags {
     /// Configuration file (TOML)
@@ -110,19 +111,19 @@ pub struct RoleFlags {
     /// Secret that the nodes of the cluster share
     #[arg(long, value_name = "SECRET")]
     pub cluster_token: Option<String>,
-    /// A file that holds it
+    /// File that contains the cluster token
     #[arg(long, value_name = "FILE")]
     pub cluster_token_file: Option<String>,
-    /// Listen beyond loopback without TLS
+    /// Allow listening on a non-loopback address without TLS
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub insecure: Option<String>,
-    /// Where to listen
+    /// Address to listen on
     #[arg(long, value_name = "HOST:PORT")]
     pub listen: Option<String>,
-    /// What is logged: a level or a filter
+    /// Log level or filter
     #[arg(long)]
     pub log: Option<String>,
-    /// How a line of the log is written: text or json
+    /// Log format: text or json
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<String>,
 }
@@ -131,19 +132,19 @@ pub struct RoleFlags {
 pub struct HostFlags {
     #[command(flatten)]
     pub common: RoleFlags,
-    /// The address that other nodes are told
+    /// Address advertised to other nodes
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
     /// The data folder
     #[arg(long, value_name = "DIR")]
     pub data: Option<String>,
-    /// The hosts that found a new cluster, this one among them, separated by commas
+    /// Comma-separated initial hosts of a new cluster, including this host
     #[arg(long, value_name = "HOST:PORT,…")]
     pub initial_hosts: Option<String>,
     /// Hosts of the cluster to join, separated by commas
     #[arg(long, value_name = "HOST:PORT,…")]
     pub join: Option<String>,
-    /// Shards of a new cluster: a power of two to 4096
+    /// Number of shards of a new cluster: a power of two up to 4096
     #[arg(long)]
     pub shards: Option<String>,
     /// First project of a new cluster
@@ -152,22 +153,22 @@ pub struct HostFlags {
     /// The failure zone of this host
     #[arg(long)]
     pub zone: Option<String>,
-    /// Log entries of a shard after which its log is shortened
+    /// Number of entries after which a shard's Raft log is compacted
     #[arg(long, value_name = "ENTRIES")]
     pub compact_after_entries: Option<String>,
-    /// Log entries that stay then
+    /// Number of Raft log entries to keep after compaction
     #[arg(long, value_name = "ENTRIES")]
     pub keep_log_entries: Option<String>,
-    /// How often a leader is heard of
+    /// Interval between Raft heartbeats
     #[arg(long, value_name = "MS")]
     pub heartbeat_ms: Option<String>,
-    /// Shortest silence before an election
+    /// Minimum Raft election timeout
     #[arg(long, value_name = "MS")]
     pub election_min_ms: Option<String>,
-    /// Longest silence before an election
+    /// Maximum Raft election timeout
     #[arg(long, value_name = "MS")]
     pub election_max_ms: Option<String>,
-    /// How long a document is edited before a version of it is kept by itself; 0 for never
+    /// Editing time after which a document version is saved automatically; 0 to disable
     #[arg(long, value_name = "SECONDS")]
     pub version_interval_s: Option<String>,
 }
@@ -182,18 +183,18 @@ pub struct GatewayFlags {
     /// Serve gRPC reflection
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub reflection: Option<String>,
-    /// Serve the page for browsers
+    /// Serve the web page
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub page: Option<String>,
-    /// Serve the page for Prometheus
+    /// Serve Prometheus metrics
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub metrics: Option<String>,
-    /// Name of this cluster in the `aud` of tokens; a token that names only others is refused
+    /// Name of this cluster in the `aud` claim of tokens; a token that names only other audiences is rejected
     #[arg(long, value_name = "NAME")]
     pub token_audience: Option<String>,
 }
 
-/// An option together with what its flag was given, if it was.
+/// An option and the value of its flag, if the flag was given.
 type Pair<'a> = (&'static Spec, &'a Option<String>);
 
 impl HostFlags {

@@ -1,10 +1,10 @@
-//! The binary `conclave`: what can be typed, what a role runs with, and how components become roles.
+//! The `conclave` binary's command line, configuration and startup code.
 //!
-//! Here, and only here, the components are composed into the roles `dev`, `host` and `gateway`, and get their engine,
-//! clock, threads and runtime. This library knows nothing that another crate could need; it is apart from the binary so
-//! that its tests need no process.
+//! This is the only place where components are assembled into the roles `dev`, `host` and `gateway` and given their
+//! engine, clock, threads and runtime. No other crate needs this library; it is separate from the binary so that its
+//! tests need not start a process.
 //!
-//! Start with [`flags`] (what can be typed) and [`config`] (what a role runs with), then [`roles`] and [`verbs`].
+//! Start with [`flags`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 
 pub mod config;
 pub mod doctor;

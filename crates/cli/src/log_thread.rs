@@ -1,7 +1,7 @@
-//! The thread of the log writer, whose two halves block in the engine.
+//! Runs the log writer and the log syncer, which both block in the storage engine, on one dedicated thread.
 //!
-//! They take turns on one thread. What comes during a sync could be written meanwhile, but it waits for the next one all
-//! the same; and waking a second thread takes part of every write that is alone.
+//! The two take turns. A second thread could write new batches during a sync, but those would still wait for the next
+//! sync, and waking that thread would add latency to every isolated write.
 
 use std::process;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::executor::block_on;
 use tracing::error;
 
-/// Batches that are written before what is written is synced, if so many are queued.
+/// Maximum number of queued batches that are written before the next sync.
 const MAX_BATCHES_A_SYNC: usize = 8;
 
 /// The thread of one host's log writer.
@@ -25,19 +25,19 @@ pub struct LogThread {
 }
 
 impl LogThread {
-    /// One that is not there yet.
+    /// Creates the handle without starting the thread.
     pub fn new(instruments: Arc<HostInstruments>) -> Self {
         LogThread { thread: None, instruments }
     }
 
-    /// Steps both halves until the node has closed the queue.
+    /// Starts the thread, which runs the writer and the syncer until the node closes the write queue.
     pub fn drive(&mut self, writer: LogWriter, syncer: LogSyncer) {
         let instruments = self.instruments.clone();
         self.thread = Some(spawn(move || block_on(run(writer, syncer, &instruments))));
     }
 
-    /// Waits for the thread to end, which it does once the host has stopped. The process must not end before: the store
-    /// would be torn down under it.
+    /// Waits for the thread, which exits once the host has stopped. The process must not exit earlier, or the store
+    /// would be destroyed while the thread still uses it.
     pub fn join(self) {
         if let Some(thread) = self.thread
             && thread.join().is_err()
@@ -77,7 +77,7 @@ fn goes_on(step: Step) -> Result<bool, EngineError> {
 fn spawn(run: impl FnOnce() -> Result<(), EngineError> + Send + 'static) -> JoinHandle<()> {
     let run = move || {
         if let Err(reason) = run() {
-            // What is on disk is unknown; going on could acknowledge what is lost.
+            // The state on disk is unknown, so continuing could acknowledge writes that were lost.
             error!(%reason, "the store failed: the process stops");
             process::abort();
         }

@@ -1,4 +1,4 @@
-//! The binary `conclave`.
+//! Entry point of the `conclave` binary.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -8,11 +8,12 @@ use clap::Parser;
 use conclave_cli::flags::{Cli, Command, TokenCommand};
 use conclave_cli::{config, doctor, roles, verbs};
 
-/// glibc's allocator took 8% of the processor under `cargo xtask bench sustained 1KiBx64`. RocksDB still uses it.
+/// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB still uses
+/// glibc's.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What is left to end by itself once the command is done.
+/// Time that remaining tasks get to finish after the command completes.
 const REST: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
@@ -24,7 +25,7 @@ fn main() -> ExitCode {
     });
     match done {
         Ok(()) => ExitCode::SUCCESS,
-        // As with `| head`: whoever reads has enough.
+        // The reader closed the pipe, as `| head` does, which is not a failure.
         Err(error) if is_unread(&error) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{}", verbs::explain(&error));

@@ -1,4 +1,4 @@
-//! The roles a process can have.
+//! Runs a process as a host, a gateway or a development cluster.
 
 mod dev;
 mod gateway;
@@ -32,8 +32,8 @@ fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telem
     Ok((telemetry, settings.identity))
 }
 
-/// Completes on a SIGTERM or SIGINT that comes from this call on, also before it is awaited. The first process of a
-/// container gets no signal that it does not listen for.
+/// Returns a future that completes on SIGTERM or SIGINT. The handlers are installed immediately, before the future is
+/// awaited, because PID 1 in a container does not receive signals that it has no handler for.
 pub(crate) fn told_to_stop() -> impl Future<Output = Result<()>> {
     let signals = [SignalKind::terminate(), SignalKind::interrupt()].map(signal);
     async move {

@@ -1,4 +1,4 @@
-//! The machine's clocks.
+//! Implements `Clock` with the system's wall and monotonic clocks.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

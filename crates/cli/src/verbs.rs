@@ -1,4 +1,4 @@
-//! The client's and the operator's verbs.
+//! Implements the client and operator commands.
 
 pub mod operator;
 pub mod status;

@@ -1,10 +1,10 @@
-//! `host:port`, as people write it.
+//! Parses and prints `host:port` addresses.
 
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// A name or IP address with a port. Names are resolved when a connection is made, because they may move.
+/// A host name or IP address with a port. Names are resolved at connect time, because their IP address may change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Address {
     host: String,
@@ -12,7 +12,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// A port of this machine, reachable from nowhere else.
+    /// Returns the address `127.0.0.1:port`.
     pub fn loopback(port: u16) -> Address {
         Address { host: "127.0.0.1".to_owned(), port }
     }
@@ -21,12 +21,12 @@ impl Address {
         self.port
     }
 
-    /// Whether only this machine can reach it.
+    /// True if only this machine can reach the address.
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.ip().is_some_and(|ip| ip.is_loopback())
     }
 
-    /// Whether it means every interface, which is no address to connect to.
+    /// True for a wildcard address such as `0.0.0.0`, which can be bound but not connected to.
     pub fn is_unspecified(&self) -> bool {
         self.ip().is_some_and(|ip| ip.is_unspecified())
     }
@@ -67,7 +67,7 @@ impl FromStr for Address {
     }
 }
 
-/// An IPv4 address or a DNS name: at most 253 of its characters.
+/// True if `host` looks like an IPv4 address or a DNS name of at most 253 characters.
 fn is_host_name(host: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
     (1..=253).contains(&host.len()) && host.bytes().all(allowed)

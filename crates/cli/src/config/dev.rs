@@ -1,4 +1,5 @@
-//! What `conclave dev` runs with: flags alone, because a cluster on one's own machine has nothing to agree on.
+//! Configuration of `conclave dev`. It comes from flags only, because a local cluster shares no settings with other
+//! nodes.
 
 use std::path::PathBuf;
 
@@ -8,32 +9,32 @@ use super::error::{ConfigError, Source};
 use super::{Address, parse};
 use crate::flags::DevFlags;
 
-/// Where the cluster is when no folder is named.
+/// Data folder used when `--data` is not given.
 const DEFAULT_DATA: &str = "conclave-data";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DevConfig {
-    /// 1 or 3.
+    /// Number of hosts: 1 or 3.
     pub hosts: u16,
     pub data: DevData,
-    /// Shards of a new cluster.
+    /// Number of shards of a new cluster.
     pub shards: u16,
-    /// Where the gateway listens; always loopback.
+    /// Listen address of the gateway; always loopback.
     pub listen: Address,
     pub project: ProjectId,
-    /// The log filter, as `tracing` understands it.
+    /// Log filter in `tracing` syntax.
     pub log: String,
 }
 
-/// Where a development cluster keeps its data.
+/// Location of a development cluster's data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DevData {
     Folder(PathBuf),
-    /// A folder that is removed at the end.
+    /// A temporary folder that is removed on exit.
     Ephemeral,
 }
 
-/// Reads what `conclave dev` was told.
+/// Validates the flags of `conclave dev`.
 pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     let data = match (&flags.data, flags.ephemeral) {
         (None, true) => DevData::Ephemeral,

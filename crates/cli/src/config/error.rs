@@ -1,9 +1,9 @@
-//! Why a configuration was refused: always the field and what to do about it.
+//! Configuration errors. Each one names the field and how to fix it.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// Where a value, or a name, was given.
+/// Origin of an option's name or value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
     Default,
@@ -31,7 +31,7 @@ pub enum ConfigError {
     #[error("{} line {line} is not TOML: {reason}", path.display())]
     Syntax { path: PathBuf, line: usize, reason: String },
 
-    /// A name that no option has.
+    /// An unknown option name.
     #[error("there is no option {name}, set {source}; the nearest is {nearest}", source = .place)]
     UnknownName { name: String, place: Source, nearest: String },
 
@@ -42,7 +42,7 @@ pub enum ConfigError {
     #[error("{field} is not set: {remedy}")]
     Missing { field: String, remedy: String },
 
-    /// Values that are fine alone and not together.
+    /// Values that are valid individually but conflict with each other.
     #[error("{problem}: {remedy}")]
     Conflict { problem: String, remedy: String },
 }

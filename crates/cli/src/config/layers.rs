@@ -1,4 +1,4 @@
-//! Lays what was given in four places over each other, and refuses names that mean nothing.
+//! Merges defaults, file, environment and flags, and rejects unknown option names.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,14 +16,14 @@ struct Given {
     source: Source,
 }
 
-/// For each option the value that counts.
+/// The effective value of each option.
 #[derive(Debug, Default)]
 pub struct Layers {
     values: BTreeMap<(Section, &'static str), Given>,
 }
 
 impl Layers {
-    /// Defaults, then the file, then variables, then flags; the later wins.
+    /// Applies defaults, the file, variables and flags in that order; later sources override earlier ones.
     pub fn gather(
         file: Option<&Path>,
         environment: &[(String, String)],
@@ -132,14 +132,14 @@ fn unknown_key(section: Section, name: &str, place: Source) -> ConfigError {
     }
 }
 
-/// Says what is wrong with a value, but never repeats a secret.
+/// Builds the error for an invalid value, hiding the value if it is a secret.
 fn invalid(spec: &Spec, text: &str, place: Source, rule: Rule) -> ConfigError {
     let secret = std::ptr::eq(spec, &options::CLUSTER_TOKEN);
     let value = if secret { "(hidden)".to_owned() } else { format!("{text:?}") };
     ConfigError::InvalidValue { field: spec.field(), value, place, rule }
 }
 
-/// The value as text when it is of the option's kind.
+/// Returns the value as text, or `None` if its TOML type does not match the option.
 fn text_of(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
     match (spec.kind, value) {
         (Kind::Text, DeValue::String(text)) => Some(text.to_string()),
@@ -165,8 +165,9 @@ fn kind_in_words(kind: Kind) -> Rule {
     words.to_owned()
 }
 
-/// Kubernetes gives every container variables for each service of the namespace, so a service called `conclave-host`
-/// makes `CONCLAVE_HOST_SERVICE_HOST` and its kin. They are nobody's mistake.
+/// True for a variable injected by Kubernetes, which is ignored instead of rejected. Kubernetes sets variables for each
+/// service of the namespace, so a service called `conclave-host` produces `CONCLAVE_HOST_SERVICE_HOST` and similar
+/// names.
 fn is_service_link(name: &str) -> bool {
     let after_port = |rest: &str| rest.is_empty() || rest.starts_with('_');
     name == "SERVICE_HOST"

@@ -1,15 +1,16 @@
-//! The table of options. One entry is all there is to know about an option; the loader reads values through it.
+//! Defines all configuration options. Each entry fully describes one option, and the loader reads values through it.
 //!
-//! An option's file key is `[section] name`, its variable `CONCLAVE_SECTION_NAME`, its flag as written here.
+//! An option's file key is `[section] name`, its variable is `CONCLAVE_SECTION_NAME`, and its flag is given in the
+//! entry.
 
 /// A table of the configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Section {
-    /// The same on every node of a cluster.
+    /// Options that are equal on every node of a cluster.
     Cluster,
-    /// One host's own.
+    /// Options of a single host.
     Host,
-    /// One gateway's own.
+    /// Options of a single gateway.
     Gateway,
 }
 
@@ -28,13 +29,13 @@ impl Section {
         Section::ALL.into_iter().find(|section| section.name() == name)
     }
 
-    /// What its variables begin with.
+    /// Returns the prefix of this section's environment variables.
     pub fn variable_prefix(self) -> String {
         format!("CONCLAVE_{}_", self.name().to_uppercase())
     }
 }
 
-/// What a value is in the file. In variables and flags all are text, lists separated by commas.
+/// TOML type of a value. In variables and flags every value is text, and lists are comma-separated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Text,
@@ -47,7 +48,7 @@ pub enum Kind {
 pub struct Spec {
     pub section: Section,
     pub name: &'static str,
-    /// Without the leading hyphens.
+    /// Flag name without the leading hyphens.
     pub flag: &'static str,
     pub kind: Kind,
     /// Meaning, unit and range.
@@ -55,12 +56,12 @@ pub struct Spec {
     pub default: Option<&'static str>,
     /// A value for the sample when there is no default.
     pub example: &'static str,
-    /// The version it came in.
+    /// Version that introduced the option.
     pub since: &'static str,
 }
 
 impl Spec {
-    /// How messages name it.
+    /// Returns `section.name`, the name used in error messages.
     pub fn field(&self) -> String {
         format!("{}.{}", self.section.name(), self.name)
     }
@@ -106,8 +107,8 @@ pub fn find(section: Section, name: &str) -> Option<&'static Spec> {
     ALL.into_iter().find(|spec| spec.section == section && spec.name == name)
 }
 
-/// The option that somebody most likely meant by `name` in `section`: one of that name elsewhere, else the section's
-/// most similar.
+/// Returns the option that the user most likely meant by `name` in `section`: an option with that name in another
+/// section, or else the most similar option in this section.
 pub fn nearest(section: Section, name: &str) -> &'static Spec {
     let name = name.to_lowercase();
     let misplaced = ALL.into_iter().find(|spec| spec.name == name || spec.flag.replace('-', "_") == name);

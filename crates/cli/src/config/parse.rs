@@ -1,4 +1,4 @@
-//! From text to values that cannot be wrong. Each function returns the rule in words when the text breaks it.
+//! Parses option text into validated values. On invalid text, each function returns a description of the valid values.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,29 +10,29 @@ use conclave_types::limits::MAX_SHARDS;
 
 use super::Address;
 
-/// Most addresses of one list; a few suffice to find a cluster, and a founding list is written by hand.
+/// Maximum number of addresses in a list. A few are enough to find a cluster, and `initial_hosts` is written by hand.
 const MAX_LISTED_HOSTS: usize = 64;
 const MAX_ZONE_CHARACTERS: usize = 63;
-/// Room for a URL, which many issuers use. A token has 8 KiB for all its claims.
+/// Long enough for a URL, which many issuers use as the audience. A whole token is limited to 8 KiB.
 const MAX_AUDIENCE_CHARACTERS: usize = 255;
-/// Below, timers fire for nothing; above, a lost host is not noticed within a minute.
+/// Shorter timings would fire needlessly; longer ones would not detect a lost host within a minute.
 const TIMING_RANGE_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
 
-/// Beyond a day a version would not tell one day's work from the next.
+/// With a longer interval, one document version would mix the edits of several days.
 const MAX_VERSION_INTERVAL_S: u64 = 24 * 60 * 60;
-/// Below, a log is shortened at every other entry; above, nobody waits for so many again.
+/// Smaller values would compact the log almost constantly; larger ones would take too long to replay.
 const COMPACT_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 100..=10_000_000;
-/// Below, a follower that misses one heartbeat needs the whole state.
+/// With fewer entries, a follower that misses one heartbeat would need a snapshot.
 const KEEP_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 10..=10_000_000;
 
-/// What a value must be, in words that follow "must be".
+/// Description of the valid values, phrased to follow "must be".
 pub type Rule = String;
 
 pub fn address(text: &str) -> Result<Address, Rule> {
     text.parse().map_err(|_| "host:port, such as 127.0.0.1:7100 or [::1]:7100".to_owned())
 }
 
-/// An address that others connect to: it has a port of its own and names one machine.
+/// Parses an address that others connect to, so neither port 0 nor a wildcard IP address.
 pub fn fixed_address(text: &str) -> Result<Address, Rule> {
     let address = address(text)?;
     if address.port() == 0 || address.is_unspecified() {
@@ -77,7 +77,7 @@ pub fn timing(text: &str) -> Result<Duration, Rule> {
     ms.map(Duration::from_millis).ok_or_else(|| format!("milliseconds from {least} to {most}"))
 }
 
-/// None for 0.
+/// Parses seconds; 0 gives `None`.
 pub fn version_interval(text: &str) -> Result<Option<Duration>, Rule> {
     match text.parse() {
         Ok(0) => Ok(None),

@@ -1,8 +1,8 @@
-//! The sample configuration, `deploy/conclave.toml`: every option with its meaning, default and version.
+//! Generates the sample configuration, `deploy/conclave.toml`: every option with its meaning, default and version.
 
 use super::options::{self, Kind, Section, Spec};
 
-/// Lines of explanation stay this short, so that the file reads well in a terminal.
+/// Maximum width of comment lines, so that the file reads well in a terminal.
 const WIDTH: usize = 100;
 
 /// The text of the sample. Every option is commented out, so the file as it is changes nothing.
@@ -46,7 +46,7 @@ fn describe(spec: &Spec, text: &mut String) {
     text.push_str(&format!("{line}\n#{} = {}\n", spec.name, literal(spec)));
 }
 
-/// The example as TOML writes it.
+/// Formats the option's example as a TOML value.
 fn literal(spec: &Spec) -> String {
     match spec.kind {
         Kind::Text => format!("{:?}", spec.example),

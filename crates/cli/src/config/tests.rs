@@ -22,7 +22,7 @@ fn host(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> Result<Ho
 
 fn host_error(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> String {
     let text = host(file, environment, flags).unwrap_err().to_string();
-    // The folder is another one in each run.
+    // Strip the temporary folder, which differs in each run.
     let folder = std::env::temp_dir().display().to_string();
     match text.split_once(&format!("{folder}/")) {
         Some((before, after)) => format!("{before}{}", after.split_once('/').map_or(after, |(_, rest)| rest)),
@@ -260,7 +260,7 @@ fn the_sample_configures_both_roles_once_its_comments_are_taken_away() {
         Some(option) if !option.is_empty() && !option.starts_with(' ') => option.to_owned(),
         _ => line.to_owned(),
     });
-    // Some exclude each other: a person would choose.
+    // Some options are mutually exclusive, so keep one of each pair.
     let chosen: Vec<String> =
         values.filter(|line| !line.starts_with("token_file") && !line.starts_with("join")).collect();
     let folder = tempfile::tempdir().unwrap();
@@ -275,7 +275,7 @@ fn the_sample_configures_both_roles_once_its_comments_are_taken_away() {
 
 #[test]
 fn sample_configuration_matches_the_committed_one() {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../deploy/conclave.toml");
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {

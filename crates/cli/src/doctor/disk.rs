@@ -1,4 +1,4 @@
-//! The disk under the data folder: how long a sync takes, and how much room there is.
+//! Checks the sync latency and free space of the disk that holds the data folder.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -8,27 +8,27 @@ use super::finding::Finding;
 
 const GIB: u64 = 1 << 30;
 
-/// Syncs that are measured, each of a block that the log writer would write.
+/// Number of syncs to measure. Each follows a write of one block, like those of the log writer.
 const SYNCS: usize = 48;
 const BLOCK: [u8; 4 << 10] = [7; 4 << 10];
 
-/// No disk is so quick: the folder lies in memory, or its file system keeps no promise.
+/// No real disk syncs this fast: the folder is in memory, or its file system ignores syncs.
 const TOO_QUICK: Duration = Duration::from_micros(5);
-/// Beyond, each write of a room is felt.
+/// Slower syncs noticeably delay every write to a room.
 const SLOW: Duration = Duration::from_millis(20);
-/// Beyond, a busy host is taken for a dead one: a follower waits 600 ms.
+/// With slower syncs, a busy host can be mistaken for a dead one, because a follower times out after 600 ms.
 const TOO_SLOW: Duration = Duration::from_millis(200);
 
-/// A host whose disk is full ends; the log alone may take 256 MiB before it is shortened.
+/// A host exits when its disk is full, and the log alone may take 256 MiB before it is compacted.
 const LEAST_FREE_BYTES: u64 = GIB;
 const GOOD_FREE_BYTES: u64 = 10 * GIB;
 
-/// The folder, or what of the path to it is there already.
+/// Returns the folder if it exists, or else its nearest existing ancestor.
 pub fn existing(folder: &Path) -> &Path {
     folder.ancestors().find(|ancestor| ancestor.is_dir()).unwrap_or(Path::new("."))
 }
 
-/// The median of some dozens of syncs. The file has no name, so the folder stays as it is.
+/// Returns the median duration of several dozen syncs. Uses an unnamed file, so the folder is left unchanged.
 pub fn median_sync(folder: &Path) -> io::Result<Duration> {
     let mut file = tempfile::tempfile_in(folder)?;
     let mut taken = Vec::with_capacity(SYNCS);
@@ -42,7 +42,7 @@ pub fn median_sync(folder: &Path) -> io::Result<Duration> {
     Ok(taken[SYNCS / 2])
 }
 
-/// Bytes that an ordinary user may still write.
+/// Returns the free bytes available to an unprivileged user.
 pub fn space(folder: &Path) -> io::Result<u64> {
     let found = rustix::fs::statvfs(folder)?;
     Ok(found.f_bavail.saturating_mul(found.f_frsize))

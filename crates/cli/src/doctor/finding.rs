@@ -1,4 +1,4 @@
-//! What a check found, and how it is printed.
+//! The result of a check, and its output formats.
 
 use anyhow::Result;
 use serde_json::json;
@@ -11,9 +11,9 @@ const COLUMNS: [&str; 4] = ["verdict", "check", "found", "remedy"];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Ok,
-    /// It works, and not as well as it should or not for long.
+    /// The node would run, but poorly or not for long.
     Warning,
-    /// The role would not start, or not serve.
+    /// The node would fail to start or to serve requests.
     Problem,
 }
 
@@ -29,11 +29,11 @@ impl Verdict {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What was looked at.
+    /// Name of the check.
     pub check: &'static str,
     pub verdict: Verdict,
     pub found: String,
-    /// What to do; none where all is well.
+    /// Suggested fix; `None` if the check passed.
     pub remedy: Option<String>,
 }
 
@@ -51,7 +51,7 @@ impl Finding {
     }
 }
 
-/// A line for each finding, or one JSON document.
+/// Renders the findings as one line each, or as one JSON document.
 pub fn rendered(output: Output, findings: &[Finding]) -> Result<String> {
     match output {
         Output::Table => Ok(lines(findings)),

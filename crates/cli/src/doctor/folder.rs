@@ -1,6 +1,7 @@
-//! The data folder: whether the host may start in it, the way that it is told to.
+//! Checks that the host can start in its data folder with the given configuration.
 //!
-//! What decides is the cluster's own code, asked so that it writes nothing: a folder without an identity is but listed.
+//! The check calls the cluster's own startup code in a way that writes nothing. A folder without an identity file is
+//! only listed.
 
 use std::fs;
 use std::path::Path;
@@ -10,10 +11,10 @@ use conclave_cluster::{DataFolder, FolderError, Origin};
 use super::finding::Finding;
 use crate::config::{Address, Bootstrap, HostConfig};
 
-/// What is there before a host's first start, and after one that was cut off.
+/// Entries allowed in an unused data folder: they can exist before the first start or after an interrupted one.
 const NOBODYS: [&str; 2] = ["lost+found", "conclave-identity.new"];
 
-/// What was found, and of a host that started here before the other hosts that its cluster was founded by.
+/// Checks the data folder. If a host has used the folder before, also returns the other founding hosts of its cluster.
 pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
     let path = config.data.display();
     match open(config) {
@@ -28,7 +29,7 @@ pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
             };
             (known(&path.to_string(), folder.condemned()), Some(others))
         }
-        // It says what was expected and what to do.
+        // The error text already says what was expected and how to fix it.
         Err(error) => (Finding::problem("data folder", error.to_string(), "the host does not start in it"), None),
     }
 }
@@ -43,7 +44,7 @@ fn known(path: &str, condemned: Option<String>) -> Finding {
     }
 }
 
-/// None for a folder that no host was started in.
+/// Opens the data folder; returns `None` if no host has ever started in it.
 fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
     let (path, token) = (config.data.as_path(), &config.cluster.token);
     let folder = match DataFolder::open_known(path, token) {
@@ -60,7 +61,7 @@ fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
             Origin::founder(hosts.iter().map(Address::to_string).collect(), &own.to_string())?
         }
     };
-    // It has an identity, so this compares and writes nothing.
+    // The folder already has an identity, so this call only compares it and writes nothing.
     DataFolder::open(path, token, origin).map(Some)
 }
 

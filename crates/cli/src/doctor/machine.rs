@@ -1,4 +1,4 @@
-//! What the machine gives a process: instructions, memory and open files.
+//! Checks the machine's CPU instructions, memory and open-file limit.
 
 use std::fs;
 
@@ -10,30 +10,30 @@ const MIB: u64 = 1 << 20;
 
 /// The store takes up to 300 MiB; the rest is for replicas, documents and streams.
 const LEAST_MEMORY_BYTES: u64 = 512 * MIB;
-/// What the defaults are made for: a machine of 1 GiB, less what its system keeps.
+/// The defaults are sized for a 1 GiB machine, minus the memory that the operating system uses.
 const GOOD_MEMORY_BYTES: u64 = 900 * MIB;
 
-/// Below, a host with a few hundred tables or a gateway with some hundred clients stands still.
+/// A lower limit is exhausted by a host with a few hundred SST files or a gateway with a few hundred clients.
 const LEAST_OPEN_FILES: u64 = 1_024;
-/// Enough for some ten thousand clients, and for a store of some terabytes.
+/// Enough for tens of thousands of clients, and for a store of several terabytes.
 const GOOD_OPEN_FILES: u64 = 65_536;
 
-/// What a process may have, as the system or its container says.
+/// Memory available to a process, as reported by the system or its container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Memory {
     total_bytes: u64,
     available_bytes: u64,
 }
 
-/// Instructions that the store is built for.
+/// Checks that the CPU has the instructions that the store is compiled for.
 pub fn processor() -> Finding {
     judge_processor(&missing_instructions())
 }
 
-/// None where the system does not say.
+/// Checks the memory size; returns `None` if the system does not report it.
 pub fn memory() -> Option<Finding> {
     let system = fs::read_to_string("/proc/meminfo").ok()?;
-    // Of control groups, version 2 and 1.
+    // Memory limit files of cgroup v2 and v1.
     let paths = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     let container = paths.iter().find_map(|path| fs::read_to_string(path).ok());
     Some(judge_memory(read_memory(&system, container.as_deref())?))
@@ -62,7 +62,7 @@ fn judge_processor(missing: &[&str]) -> Finding {
     Finding::problem("processor", found, "use another machine, or let the virtual machine see its processor")
 }
 
-/// `container` is a number of bytes, or a word for no limit.
+/// Parses `/proc/meminfo` and the cgroup limit. `container` is a number of bytes, or a word such as `max` for no limit.
 fn read_memory(system: &str, container: Option<&str>) -> Option<Memory> {
     let bytes = |key: &str| {
         let line = system.lines().find_map(|line| line.strip_prefix(key))?;
@@ -87,7 +87,7 @@ fn judge_memory(memory: Memory) -> Finding {
     }
 }
 
-/// None for no limit.
+/// Checks the open-file limit; `None` means unlimited.
 fn judge_open_files(limit: Option<u64>) -> Finding {
     let Some(limit) = limit else { return Finding::ok("open files", "as many as the process likes") };
     let found = format!("{limit} at most; each client and each table of the store takes one");

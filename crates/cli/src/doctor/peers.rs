@@ -1,8 +1,7 @@
-//! The hosts that the configuration names: whether they answer, of which cluster and protocol they are, and what their
-//! clocks say.
+//! Checks the hosts named in the configuration: reachability, cluster membership, protocol version and clock offset.
 //!
-//! They are greeted as a host greets another, because the answer carries all of that. Our own clock is left out of the
-//! greeting: hosts judge by the middle of all clocks that they were told of lately, and this one is none of theirs.
+//! The check performs the normal peer handshake, whose response carries all of this. It omits the local clock from the
+//! handshake, because hosts use the median of recently reported clocks and this process must not influence that.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -19,34 +18,35 @@ use tonic::{Code, Status};
 
 use super::finding::Finding;
 
-/// Longest wait for who may not be there, or may be something else.
+/// Timeout for a probe of an address that may be down or belong to another program.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// A new leader starts at most this far from the middle clock, so one that is further off serves worse.
+/// Clock offset that counts as a problem. A new leader's clock starts at most this far from the median, so a host with
+/// a larger offset serves poorly.
 const FAR_MS: i64 = 1_000;
-/// What clocks that are kept in step never reach.
+/// Clock offset that triggers a warning; synchronised clocks never drift this far apart.
 const UNSTEADY_MS: i64 = 200;
 
-/// A host that was greeted.
+/// The result of probing one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub address: String,
-    /// How far its clock is ahead of ours, in milliseconds, or why it said nothing.
+    /// Milliseconds by which the host's clock is ahead of the local clock, or the reason the probe failed.
     pub ahead_ms: Result<i64, Silence>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Silence {
     Unreachable(String),
-    /// Something else answers there.
+    /// The address belongs to a program that is not a host.
     NoHost,
-    /// It has another cluster token.
+    /// The host has a different cluster token.
     Token,
-    /// It is of another cluster or protocol version; in its words.
+    /// The host has a different cluster or protocol version; holds its error message.
     Refused(String),
 }
 
-/// How many of the hosts must answer for the role to start.
+/// Number of hosts that must be reachable for this node to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     Nobody,
@@ -61,7 +61,7 @@ pub async fn greet_all(addresses: &[String], token: &ClusterToken) -> Vec<Peer> 
     join_all(greeted).await
 }
 
-/// How far the host's clock is ahead of ours.
+/// Performs the handshake and returns the milliseconds by which the host's clock is ahead of the local clock.
 pub async fn greet(address: &str, token: &ClusterToken) -> Result<i64, Silence> {
     let late = |_| Silence::Unreachable(format!("no answer in {ANSWER_WITHIN:?}"));
     timeout(ANSWER_WITHIN, exchange(address, token)).await.map_err(late)?
@@ -78,14 +78,14 @@ async fn exchange(address: &str, token: &ClusterToken) -> Result<i64, Silence> {
     let first = answers.into_inner().message().await.map_err(silence)?;
     let clock = first.and_then(|message| message.clock);
     let clock = clock.ok_or_else(|| Silence::Refused("it did not tell its clock".to_owned()))?;
-    // It was read about half way between the question and now.
+    // Assume that the host read its clock halfway through the round trip.
     let then = SystemTime::now() - asked.elapsed() / 2;
     let own_ms = then.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     Ok(clock.wall_ms as i64 - own_ms as i64)
 }
 
 fn hello(token: &ClusterToken) -> Result<PeerHello, Silence> {
-    // A node that nobody knows and nobody looks for.
+    // Use a random node id, which belongs to no member of the cluster.
     let mut node = [0; 16];
     getrandom::fill(&mut node).map_err(|error| Silence::Unreachable(format!("no random bytes: {error}")))?;
     Ok(PeerHello {
@@ -106,7 +106,7 @@ fn silence(status: Status) -> Silence {
     }
 }
 
-/// A finding for each host.
+/// Returns one finding per host.
 pub fn judge(peers: &[Peer], need: Need) -> Vec<Finding> {
     let is_lost = need == Need::Somebody && peers.iter().all(|peer| peer.ahead_ms.is_err());
     let finding = |peer: &Peer| {
@@ -139,7 +139,7 @@ pub fn judge(peers: &[Peer], need: Need) -> Vec<Finding> {
     peers.iter().map(finding).collect()
 }
 
-/// None if no host told its clock.
+/// Checks the clock offsets; returns `None` if no host reported its clock.
 pub fn judge_clocks(peers: &[Peer]) -> Option<Finding> {
     let heard = peers.iter().filter_map(|peer| Some((peer, *peer.ahead_ms.as_ref().ok()?)));
     let heard: Vec<(&Peer, i64)> = heard.collect();
@@ -160,7 +160,8 @@ pub fn judge_clocks(peers: &[Peer]) -> Option<Finding> {
     Some(Finding::ok("clock", format!("within {UNSTEADY_MS} ms of the hosts' that answered")))
 }
 
-/// What most clocks say, ours (0) among them; of two in the middle the one that is nearer to ours. None without others.
+/// Returns the median clock offset, counting the local clock as 0 and breaking ties towards it. `None` if there are no
+/// other clocks.
 fn middle(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
     let mut readings: Vec<i64> = ahead_ms.chain([0]).collect();
     readings.sort_unstable();

@@ -1,4 +1,4 @@
-//! Whether the role can listen where it is told to.
+//! Checks that the node can listen on its configured address.
 
 use std::io;
 
@@ -12,18 +12,18 @@ use super::finding::Finding;
 use super::peers::{ANSWER_WITHIN, Silence, greet};
 use crate::config::Address;
 
-/// What stands where the role would listen.
+/// State of the configured listen address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Port {
     Free,
-    /// The role runs already.
+    /// A Conclave node of the same role is already listening there.
     Ours,
     Foreign,
-    /// Nobody could listen there.
+    /// Binding failed for a reason other than the address being in use.
     Refused(String),
 }
 
-/// `is_ours` is asked only if something listens there.
+/// Tries to bind the address. Awaits `is_ours` only if the address is in use.
 pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port {
     match TcpListener::bind(listen.to_string()).await {
         Ok(_) => return Port::Free,
@@ -33,12 +33,13 @@ pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port
     if is_ours.await { Port::Ours } else { Port::Foreign }
 }
 
-/// Whether a host answers there, of whatever cluster.
+/// True if a host of any cluster answers at the address.
 pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
     matches!(greet(&reachable(listen), token).await, Ok(_) | Err(Silence::Token | Silence::Refused(_)))
 }
 
-/// Whether a gateway answers there: it refuses what is no token in words that only Conclave has.
+/// True if a gateway answers at the address, detected by the Conclave error reason that it returns for an invalid
+/// token.
 pub async fn is_gateway(listen: &Address) -> bool {
     let asked = async {
         let client = Client::connect(&reachable(listen), "doctor").await?;
@@ -48,7 +49,7 @@ pub async fn is_gateway(listen: &Address) -> bool {
     answered.is_ok_and(|answer| answer.is_err_and(|error| error.reason.is_some()))
 }
 
-/// Every interface is no address to connect to; this machine is among them.
+/// Returns an address to connect to, replacing a wildcard address with loopback.
 fn reachable(listen: &Address) -> String {
     match listen.is_unspecified() {
         true => Address::loopback(listen.port()).to_string(),

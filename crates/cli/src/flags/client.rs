@@ -1,4 +1,4 @@
-//! The client verbs: `conclave rooms …` and `conclave room …`.
+//! Flags of the client commands `conclave rooms …` and `conclave room …`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::participants::ParticipantsCommand;
 use super::queue::QueueCommand;
 use super::sync::SyncCommand;
 
-/// How a client verb reaches the cluster and prints what it got.
+/// Connection and output flags shared by all client commands.
 #[derive(Debug, Clone, Args)]
 pub struct ClientFlags {
     /// Gateway to talk to
@@ -23,7 +23,7 @@ pub struct ClientFlags {
     /// Participant token
     #[arg(long, global = true, env = "CONCLAVE_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// How results are printed
+    /// Output format
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 }
@@ -32,7 +32,7 @@ pub struct ClientFlags {
 pub enum Output {
     /// Aligned columns for people
     Table,
-    /// JSON for programs: one document, or one object a line of what is followed
+    /// JSON for programs: one document, or one object per line for streams
     Json,
 }
 
@@ -40,7 +40,7 @@ pub enum Output {
 pub enum RoomsCommand {
     /// Create a room
     Create {
-        /// Name of the room: 1 to 63 of a-z, 0-9 and hyphen
+        /// Name of the room: 1 to 63 characters of a-z, 0-9 and hyphen
         room: RoomName,
         #[command(flatten)]
         labels: Labels,
@@ -49,7 +49,7 @@ pub enum RoomsCommand {
     Get { room: RoomName },
     /// List the project's rooms
     List {
-        /// Rooms of one page, 1 to 1000; all pages are read
+        /// Rooms per page, 1 to 1000; all pages are read
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         page_size: u32,
     },
@@ -60,21 +60,21 @@ pub enum RoomsCommand {
         labels: Labels,
         #[command(flatten)]
         retention: Retention,
-        /// Only if this is the room's present etag
+        /// Update only if the room's current etag matches
         #[arg(long)]
         etag: Option<String>,
     },
-    /// Delete a room and all in it
+    /// Delete a room and all its contents
     Delete {
         room: RoomName,
-        /// Only if this is the room's present etag
+        /// Delete only if the room's current etag matches
         #[arg(long)]
         etag: Option<String>,
     },
     /// Follow what happens in a room: documents, messages, queues and participants
     Watch {
         room: RoomName,
-        /// What to watch; may be repeated; without it, all that the token allows
+        /// Topic to watch; may be repeated; defaults to all topics that the token allows
         #[arg(long = "topic", value_enum)]
         topics: Vec<WatchTopic>,
         #[command(flatten)]
@@ -90,16 +90,16 @@ pub enum WatchTopic {
     Participants,
 }
 
-/// How much of the room's log is kept. What is given replaces all that was said before.
+/// Retention limits of the room's message log. The given flags replace all earlier limits.
 #[derive(Debug, Clone, Args)]
 pub struct Retention {
-    /// Most messages that are kept, to 10,000,000
+    /// Maximum number of messages to keep, up to 10,000,000
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(MAX_MESSAGES_RANGE))]
     pub max_messages: Option<u64>,
-    /// Most bytes of messages that are kept, from 1 MiB to 16 GiB
+    /// Maximum total size of messages to keep, from 1 MiB to 16 GiB
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(MAX_LOG_BYTES_RANGE))]
     pub max_message_bytes: Option<u64>,
-    /// How long messages are kept, from 1m
+    /// Maximum age of messages to keep, at least 1m
     #[arg(long, value_name = "AGE", value_parser = duration::parse)]
     pub max_message_age: Option<Duration>,
 }
@@ -116,12 +116,12 @@ pub struct Labels {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum RoomCommand {
-    /// Send, receive and settle items of the room's queues, look into queues, change and empty them
+    /// Send, receive and acknowledge items; inspect, configure and purge queues
     Queue {
         #[command(subcommand)]
         command: QueueCommand,
     },
-    /// Post messages to the room's log and follow it; send messages to those who listen now
+    /// Post and follow durable messages; send and receive ephemeral messages
     Messaging {
         #[command(subcommand)]
         command: MessagingCommand,
@@ -131,14 +131,14 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: SyncCommand,
     },
-    /// See who is in the room, and be there
+    /// List and watch the room's participants, or attach as one
     Participants {
         #[command(subcommand)]
         command: ParticipantsCommand,
     },
 }
 
-/// What is sent; each kind may be repeated and makes one item or message each time.
+/// Content to send. Each flag may be repeated, and each use produces one item or message.
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = true)]
 pub struct Payload {
@@ -161,7 +161,7 @@ pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-/// The text as it is, once it is known to be JSON.
+/// Validates that the text is JSON and returns it unchanged.
 fn json(text: &str) -> Result<String, String> {
     serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("must be JSON: {error}"))?;
     Ok(text.to_owned())

@@ -1,9 +1,9 @@
-//! Durations as people type them: `500ms`, `30s`, `5m`, `2h`.
+//! Parses and formats durations such as `500ms`, `30s`, `5m` and `2h`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Each unit with its milliseconds, the largest first.
+/// Units and their length in milliseconds, largest first.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// Reads a whole number with its unit.
@@ -16,7 +16,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     ms.map(Duration::from_millis).ok_or_else(rule)
 }
 
-/// Reads a duration of a range in milliseconds.
+/// Returns a parser for durations within the given range of milliseconds.
 pub fn within(range_ms: RangeInclusive<u64>) -> impl Fn(&str) -> Result<Duration, String> + Clone {
     move |text| {
         let duration = parse(text)?;
@@ -28,7 +28,7 @@ pub fn within(range_ms: RangeInclusive<u64>) -> impl Fn(&str) -> Result<Duration
     }
 }
 
-/// Milliseconds as [`parse`] reads them, in the largest unit that needs no fraction.
+/// Formats milliseconds in the syntax of [`parse`], using the largest unit that needs no fraction.
 pub fn written(ms: u64) -> String {
     let fits = |(_, unit_ms): &(&str, u64)| ms.is_multiple_of(*unit_ms);
     match UNITS.into_iter().find(fits) {

@@ -1,23 +1,23 @@
-//! How far a stream of events is followed.
+//! Flags that control where following an event stream starts and ends.
 
 use clap::Args;
 
 #[derive(Debug, Clone, Args)]
 pub struct FollowArgs {
-    /// Only what comes after this revision of the room
+    /// Show only events after this room revision
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
     pub after_revision: u64,
     #[command(flatten)]
     pub end: EndArgs,
 }
 
-/// Without any of these a stream is followed until it is interrupted.
+/// Stop conditions. Without one, the stream is followed until the command is interrupted.
 #[derive(Debug, Clone, Args)]
 pub struct EndArgs {
-    /// End after this many events
+    /// Exit after this many events
     #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
-    /// End once all that there is was printed
+    /// Exit once all existing events have been printed
     #[arg(long)]
     pub until_live: bool,
 }

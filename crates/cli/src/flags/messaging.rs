@@ -1,4 +1,4 @@
-//! `conclave room messaging …`
+//! Flags of `conclave room messaging …`.
 
 use clap::{Args, Subcommand};
 use conclave_types::RoomName;
@@ -20,16 +20,16 @@ pub enum MessagingCommand {
         #[command(flatten)]
         follow: FollowArgs,
     },
-    /// Send messages to participants who are attached now (ephemeral)
+    /// Send messages to currently attached participants (ephemeral)
     Send {
         room: RoomName,
-        /// Name of a participant; may be repeated, to 100
+        /// Name of a recipient; may be repeated up to 100 times
         #[arg(long, required = true, value_name = "PARTICIPANT")]
         to: Vec<String>,
         #[command(flatten)]
         message: MessageArgs,
     },
-    /// Send messages to everybody who listens now (ephemeral)
+    /// Send messages to all current listeners (ephemeral)
     Broadcast {
         room: RoomName,
         #[command(flatten)]
@@ -38,14 +38,15 @@ pub enum MessagingCommand {
     /// Listen to messages as they are sent (ephemeral)
     Listen {
         room: RoomName,
-        /// Attach under this name, and get what is sent to it too: the token's name, or that with #something behind it
+        /// Attach under this name and also receive messages addressed to it: the token's name, optionally followed by
+        /// #suffix
         #[arg(long = "as", value_name = "PARTICIPANT")]
         participant: Option<String>,
-        /// End after this many messages
+        /// Exit after this many messages
         #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
         limit: Option<u64>,
     },
-    /// List who can be sent to: the participants who are attached now
+    /// List the possible recipients: the currently attached participants
     List { room: RoomName },
 }
 
@@ -53,7 +54,7 @@ pub enum MessagingCommand {
 pub struct MessageArgs {
     #[command(flatten)]
     pub payload: Payload,
-    /// What the messages mean
+    /// Application-defined type of the messages
     #[arg(long = "type", value_name = "TYPE", default_value = "message")]
     pub kind: String,
     /// A header of the messages; may be repeated

@@ -1,8 +1,8 @@
-//! Moments, as `2030-01-31T09:00:00Z`.
+//! Parses timestamps such as `2030-01-31T09:00:00Z`.
 
 use prost_types::Timestamp;
 
-/// Reads a moment. Without its time zone nobody knows which one is meant, so that is refused.
+/// Parses a timestamp. One without a time zone is ambiguous and is rejected.
 pub fn moment(text: &str) -> Result<Timestamp, String> {
     let moment = text.parse().map_err(|_| "must be a time with its zone, such as 2030-01-31T09:00:00Z".to_owned())?;
     let time = text.split_once(['T', 't', ' ']).map_or("", |(_, time)| time);

@@ -1,4 +1,4 @@
-//! Verbs of the operator: whoever has the cluster token may ask hosts directly.
+//! Flags of the operator commands, which call hosts directly and authenticate with the cluster token.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use conclave_types::{ParticipantName, ProjectId, RoomName};
 use super::{Output, duration};
 use crate::config::{Address, ConfigError, parse_hosts, read_token_file};
 
-/// How an operator's verb reaches the hosts, and by what right.
+/// Host addresses and credentials for operator commands.
 #[derive(Debug, Clone, Args)]
 pub struct OperatorFlags {
     /// Internal addresses of hosts, separated by commas
@@ -19,7 +19,7 @@ pub struct OperatorFlags {
     /// Secret that the nodes of the cluster share
     #[arg(long, value_name = "SECRET", env = "CONCLAVE_CLUSTER_TOKEN", hide_env_values = true)]
     cluster_token: Option<ClusterToken>,
-    /// A file that holds it
+    /// File that contains the cluster token
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
     cluster_token_file: Option<String>,
 }
@@ -45,7 +45,7 @@ impl OperatorFlags {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum TokenCommand {
-    /// Make a participant token and print it
+    /// Create a participant token and print it
     Create(CreateToken),
 }
 
@@ -53,22 +53,22 @@ pub enum TokenCommand {
 pub struct CreateToken {
     #[command(flatten)]
     pub operator: OperatorFlags,
-    /// Whose token it is
+    /// Name of the participant that the token identifies
     #[arg(long)]
     pub name: ParticipantName,
-    /// Project whose rooms it is for
+    /// Project that the token gives access to
     #[arg(long, default_value = "default")]
     pub project: ProjectId,
-    /// The only room it is for; without it, all of the project
+    /// Restrict the token to this room; defaults to all rooms of the project
     #[arg(long)]
     pub room: Option<RoomName>,
-    /// What the participant is: user, agent or tool
+    /// Role of the participant: user, agent or tool
     #[arg(long, default_value_t)]
     pub role: Role,
-    /// A scope that it grants, such as `queues.send` or `sync=notes/*`; may be repeated; without it, all
+    /// Scope to grant, such as `queues.send` or `sync=notes/*`; may be repeated; defaults to all scopes
     #[arg(long = "scope")]
     pub scopes: Vec<String>,
-    /// How long it is valid
+    /// Lifetime of the token
     #[arg(long, default_value = "24h", value_parser = duration::parse)]
     pub expires: Duration,
 }
@@ -92,7 +92,7 @@ pub struct StatusArgs {
     /// Print the shards, their leaders and members, instead of the hosts
     #[arg(long)]
     pub shards: bool,
-    /// How results are printed
+    /// Output format
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 }

@@ -1,4 +1,4 @@
-//! `conclave room participants …`
+//! Flags of `conclave room participants …`.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use super::events::EndArgs;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum ParticipantsCommand {
-    /// List who is attached now
+    /// List the currently attached participants
     List { room: RoomName },
-    /// Follow who comes, changes and goes
+    /// Follow participants as they join, change and leave
     Watch {
         room: RoomName,
         #[command(flatten)]
@@ -26,19 +26,19 @@ pub enum ParticipantsCommand {
 #[derive(Debug, Clone, Args)]
 pub struct AttachArgs {
     pub room: RoomName,
-    /// The token's name, or that with #something behind it [default: the token's name]
+    /// Participant name: the token's name, optionally followed by #suffix [default: the token's name]
     #[arg(long)]
     pub name: Option<String>,
-    /// For example user, agent or tool
+    /// Role of the participant, for example user, agent or tool
     #[arg(long)]
     pub role: Option<String>,
     /// An attribute; may be repeated
     #[arg(long = "attribute", value_name = "KEY=VALUE", value_parser = key_value)]
     pub attributes: Vec<(String, String)>,
-    /// How long it stays when this command dies, 5s to 5m
+    /// Time for which the participant stays attached if this command dies, 5s to 5m
     #[arg(long, default_value = "30s", value_parser = duration::parse)]
     pub lease: Duration,
-    /// Take the name over from another attaching, for example one that crashed
+    /// Take over the name from another attached client, for example one that crashed
     #[arg(long)]
     pub replace: bool,
 }

@@ -1,4 +1,4 @@
-//! `conclave room queue …`
+//! Flags of `conclave room queue …`.
 
 mod settings;
 
@@ -17,9 +17,9 @@ use super::duration;
 use super::moment::moment;
 pub use settings::{Overflow, QueueState, Settings, SettingsArgs};
 
-/// Most bytes of a media type.
+/// Maximum length of a media type.
 const MAX_CONTENT_TYPE_BYTES: usize = 128;
-/// How often statistics may be asked for again.
+/// Allowed refresh interval of `stats --watch`.
 const INTERVAL_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=60 * 60 * 1_000;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -28,21 +28,21 @@ pub enum QueueCommand {
     Send(Box<SendArgs>),
     /// Receive items under a lease
     Receive(ReceiveArgs),
-    /// Print items as they come, until interrupted; they stay where they are unless --ack is given
+    /// Print items as they arrive, until interrupted; they stay in the queue unless --ack is given
     Tail(TailArgs),
     /// Acknowledge deliveries
     Ack(DeliveriesArgs),
-    /// Give deliveries back that led to nothing
+    /// Report deliveries as failed, so that their items are retried or dead-lettered
     Nack(NackArgs),
-    /// Let the leases of deliveries end later, or earlier
+    /// Extend or shorten the leases of deliveries
     Extend {
         #[command(flatten)]
         deliveries: DeliveriesArgs,
-        /// How long the items are ours from now on, 1s to 12h [default: the queue's]
+        /// New lease duration from now, 1s to 12h [default: the queue's]
         #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
         lease: Option<Duration>,
     },
-    /// Remove items that nobody holds
+    /// Remove items that are not leased
     Cancel {
         #[command(flatten)]
         target: QueueArgs,
@@ -68,41 +68,41 @@ pub enum QueueCommand {
     Stats(StatsArgs),
     /// Show a queue and its settings
     Get(QueueArgs),
-    /// Create a queue; the first send or receive that finds none does it, too
+    /// Create a queue; the first send or receive also creates a missing queue
     Create(Box<SettingsArgs>),
-    /// Change a queue's settings; what is not given stays
-    // The group is that of the settings: here at least one must be given, which the usage would say with all their names.
+    /// Change a queue's settings; omitted settings are left unchanged
+    // Require at least one setting. The usage line is overridden, because clap would list every setting in it.
     #[command(
         mut_group("Settings", |group| group.required(true)),
         override_usage = "conclave room queue update <ROOM> <QUEUE> <OPTIONS>"
     )]
     Update(Box<SettingsArgs>),
-    /// Let a queue that was closed or paused take and hand out items again; make it if it is missing
+    /// Reopen a closed or paused queue, or create it if it is missing
     Open(QueueArgs),
-    /// Let a queue neither take nor hand out items until it is opened
+    /// Stop a queue from accepting and delivering items until it is opened
     Close(QueueArgs),
-    /// Let a queue hand out no items until it is resumed; it still takes them
+    /// Stop a queue from delivering items until it is resumed; it still accepts items
     Pause(QueueArgs),
-    /// Let a queue that was paused or closed hand out and take items again
+    /// Let a paused or closed queue accept and deliver items again
     Resume(QueueArgs),
-    /// Put dead letters back to where they died, until none of those there is left
+    /// Return all current dead letters to their source queues
     Redrive {
         /// Name of the room
         room: RoomName,
         /// Queue that holds the dead letters, such as jobs.dead
         queue: QueueName,
-        /// Most dead letters to put back [default: all]
+        /// Maximum number of dead letters to return [default: all]
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
     },
-    /// Move ready items to another queue, until none of those there is left
+    /// Move all currently ready items to another queue
     Move(MoveArgs),
-    /// Discard the items that wait, until none of those there is left; leased ones stay
+    /// Discard all currently waiting items; leased items are kept
     #[command(visible_alias = "drain")]
     Purge {
         #[command(flatten)]
         target: QueueArgs,
-        /// Most items to discard [default: all]
+        /// Maximum number of items to discard [default: all]
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
     },
@@ -122,7 +122,7 @@ pub struct QueueArgs {
 pub struct SendArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Texts, each an item
+    /// Texts to send, one item each
     #[arg(value_name = "TEXT", group = "Payload")]
     pub texts: Vec<String>,
     #[command(flatten)]
@@ -133,23 +133,23 @@ pub struct SendArgs {
     /// Media type of the items, at most 128 bytes [default: as each was given]
     #[arg(long, value_name = "TYPE", value_parser = at_most(MAX_CONTENT_TYPE_BYTES))]
     pub content_type: Option<String>,
-    /// 0 (last) to 9 (first)
+    /// Priority, from 0 (delivered last) to 9 (delivered first)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=i64::from(MAX_PRIORITY)))]
     pub priority: u32,
-    /// Not delivered before so long has passed, to 8784h (366 days)
+    /// Delay before delivery, up to 8784h (366 days)
     #[arg(long, value_parser = duration::within(0..=MAX_ITEM_TIME_MS), conflicts_with_all = ["at", "group"])]
     pub delay: Option<Duration>,
-    /// Not delivered before this moment, such as 2030-01-31T09:00:00Z; a past one is now
+    /// Earliest delivery time, such as 2030-01-31T09:00:00Z; a past time means now
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "group")]
     pub at: Option<Timestamp>,
-    /// Gone when not acknowledged for so long, 1ms to 8784h (366 days) [default: the queue's retention]
+    /// Time after which an unacknowledged item expires, 1ms to 8784h (366 days) [default: the queue's retention]
     #[arg(long, value_parser = duration::within(1..=MAX_ITEM_TIME_MS))]
     pub ttl: Option<Duration>,
-    /// Group, at most 128 bytes: its items are delivered one after the other
+    /// Group name, at most 128 bytes; items of one group are delivered one at a time
     #[arg(long, value_parser = at_most(MAX_GROUP_BYTES))]
     pub group: Option<String>,
-    /// Names the item, at most 128 bytes: another of the same id within the queue's window is left out; with several
-    /// items once for each
+    /// Deduplication id, at most 128 bytes; an item with the same id within the queue's deduplication window is
+    /// skipped; give one id per item
     #[arg(long = "message-id", value_name = "ID", value_parser = at_most(MAX_MESSAGE_ID_BYTES))]
     pub message_ids: Vec<String>,
     /// Fail if the queue does not exist
@@ -161,22 +161,22 @@ pub struct SendArgs {
 pub struct ReceiveArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Most items to receive, 1 to 128
+    /// Maximum number of items to receive, 1 to 128
     #[arg(long, visible_alias = "max-items", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=128))]
     pub max: u32,
-    /// How long to wait for the first item, to 60s
+    /// Time to wait for the first item, up to 60s
     #[arg(long, default_value = "0s", value_parser = duration::within(0..=MAX_RECEIVE_WAIT_MS))]
     pub wait: Duration,
-    /// How long the items are ours, 1s to 12h [default: the queue's]
+    /// Lease duration, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
     pub lease: Option<Duration>,
     /// Name of the consumer, for limits and statistics [default: the token's name]
     #[arg(long)]
     pub consumer: Option<ParticipantName>,
-    /// Acknowledge what was received once it is printed
+    /// Acknowledge the items after printing them
     #[arg(long)]
     pub ack: bool,
-    /// Take items out at once (at most once): what is not printed is lost
+    /// Delete the items on receipt (at-most-once delivery); items that fail to print are lost
     #[arg(long, conflicts_with_all = ["ack", "lease"])]
     pub take: bool,
     /// Fail if the queue does not exist
@@ -188,16 +188,16 @@ pub struct ReceiveArgs {
 pub struct TailArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Take items and acknowledge each once it is printed; otherwise they are only looked at
+    /// Receive the items and acknowledge each after printing it; otherwise items are only displayed
     #[arg(long)]
     pub ack: bool,
-    /// End after this many items
+    /// Exit after this many items
     #[arg(long, visible_alias = "limit", value_parser = clap::value_parser!(u64).range(1..))]
     pub max: Option<u64>,
-    /// Most items that are ours at once with --ack, 1 to 1000
+    /// Maximum number of items leased at once with --ack, 1 to 1000
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000), requires = "ack")]
     pub window: u32,
-    /// How long each item is ours with --ack, 1s to 12h [default: the queue's]
+    /// Lease duration with --ack, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
     /// Name of the consumer with --ack [default: one of its own; with --max the token's name]
@@ -218,13 +218,13 @@ pub struct DeliveriesArgs {
 pub struct NackArgs {
     #[command(flatten)]
     pub deliveries: DeliveriesArgs,
-    /// How long the items wait, to 8784h (366 days) [default: the queue's backoff]
+    /// Delay before redelivery, up to 8784h (366 days) [default: the queue's backoff]
     #[arg(long, value_parser = duration::within(0..=MAX_ITEM_TIME_MS), conflicts_with = "reject")]
     pub delay: Option<Duration>,
-    /// Make them dead letters at once: they are no use to anybody
+    /// Dead-letter the items immediately instead of retrying them
     #[arg(long)]
     pub reject: bool,
-    /// Why, for people, at most 256 bytes
+    /// Human-readable reason, at most 256 bytes
     #[arg(long, value_parser = at_most(MAX_REASON_BYTES))]
     pub reason: Option<String>,
 }
@@ -233,10 +233,10 @@ pub struct NackArgs {
 pub struct PeekArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Which items
+    /// State of the items to show
     #[arg(long, value_enum, default_value_t = PeekedState::Ready)]
     pub state: PeekedState,
-    /// Most items to show, 1 to 100000; as many pages are read
+    /// Maximum number of items to show, 1 to 100000; reads as many pages as needed
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub max: u32,
 }
@@ -247,9 +247,9 @@ pub enum PeekedState {
     Ready,
     /// Held by receivers
     Leased,
-    /// Waiting for their time
+    /// Waiting for a delay to pass
     Delayed,
-    /// Waiting behind another of their group
+    /// Waiting for an earlier item of the same group
     Grouped,
 }
 
@@ -257,10 +257,10 @@ pub enum PeekedState {
 pub struct StatsArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Show them again and again, until interrupted
+    /// Refresh the statistics until interrupted
     #[arg(long)]
     pub watch: bool,
-    /// How often with --watch, 1s to 1h
+    /// Refresh interval with --watch, 1s to 1h
     #[arg(long, default_value = "2s", value_parser = duration::within(INTERVAL_RANGE_MS), requires = "watch")]
     pub interval: Duration,
 }
@@ -269,15 +269,15 @@ pub struct StatsArgs {
 pub struct MoveArgs {
     #[command(flatten)]
     pub target: QueueArgs,
-    /// Queue of the same room where they go; it is created if it is missing
+    /// Destination queue in the same room; created if it is missing
     #[arg(long, value_name = "QUEUE")]
     pub to: QueueName,
-    /// Most items to move [default: all]
+    /// Maximum number of items to move [default: all]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub max: Option<u64>,
 }
 
-/// A text of limited length.
+/// Returns a parser for non-empty text of at most `max_bytes`.
 fn at_most(max_bytes: usize) -> impl Fn(&str) -> Result<String, String> + Clone {
     move |text| match text.len() {
         0 => Err("must not be empty".to_owned()),

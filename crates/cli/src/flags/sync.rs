@@ -1,4 +1,4 @@
-//! `conclave room sync …`
+//! Flags of `conclave room sync …`.
 
 use std::path::PathBuf;
 
@@ -20,11 +20,11 @@ pub enum SyncCommand {
         /// The value to show, as a JSON Pointer, such as /board/cards/0
         #[arg(default_value = "")]
         pointer: String,
-        /// As it was at this version
+        /// Show the document at this version
         #[arg(long)]
         version: Option<u64>,
     },
-    /// Make an empty document, unless there is one of this path
+    /// Create an empty document, unless one exists at this path
     Create(DocumentArgs),
     /// Push Yjs updates (v1) into a document
     Push {
@@ -41,15 +41,15 @@ pub enum SyncCommand {
     Insert {
         #[command(flatten)]
         target: DocumentArgs,
-        /// What to insert
+        /// Text to insert
         text: String,
-        /// The root type that is the text
+        /// Name of the text's Yjs root type
         #[arg(long, default_value = "text")]
         root: String,
-        /// Where, in UTF-16 units; an embedded value is one
+        /// Position in UTF-16 code units; an embedded value counts as one
         #[arg(long)]
         position: Option<u32>,
-        /// Delete so many UTF-16 units there first
+        /// Number of UTF-16 code units to delete at the position before inserting
         #[arg(long, default_value_t = 0, requires = "position")]
         delete: u32,
     },
@@ -57,30 +57,30 @@ pub enum SyncCommand {
     Patch {
         #[command(flatten)]
         target: DocumentArgs,
-        /// The patch, as in '[{"op":"add","path":"/board/title","value":"plan"}]'. A path begins with a root type, which
-        /// need not be there
+        /// The patch, such as '[{"op":"add","path":"/board/title","value":"plan"}]'. Each path begins with a root type,
+        /// which need not exist yet
         patch: String,
     },
     /// List the versions of a document, the newest first
     Versions(DocumentArgs),
-    /// Save what a document holds as a version
+    /// Save a document's current content as a version
     Save {
         #[command(flatten)]
         target: DocumentArgs,
-        /// What to call it
+        /// Label of the version
         #[arg(default_value = "")]
         label: String,
     },
-    /// Show what changed between two versions, or since one
+    /// Show the changes between two versions, or since a version
     Diff {
         #[command(flatten)]
         target: DocumentArgs,
         /// The older version
         from: u64,
-        /// The newer version; without it what the document holds now
+        /// The newer version; defaults to the current content
         to: Option<u64>,
     },
-    /// Make a document read as it did, by a new edit
+    /// Restore a document's earlier content by applying a new edit
     Restore {
         #[command(flatten)]
         target: DocumentArgs,
@@ -91,17 +91,17 @@ pub enum SyncCommand {
     DeleteVersion {
         #[command(flatten)]
         target: DocumentArgs,
-        /// The version
+        /// Number of the version to delete
         version: u64,
     },
-    /// Follow a document: its state, then its updates and who is where in it
+    /// Follow a document: its state, then its updates and awareness (cursors)
     Follow {
         #[command(flatten)]
         target: DocumentArgs,
         #[command(flatten)]
         follow: FollowArgs,
     },
-    /// Give a document another path in its room
+    /// Change a document's path within its room
     Rename {
         #[command(flatten)]
         target: DocumentArgs,
@@ -117,7 +117,7 @@ pub enum SyncCommand {
 pub struct RestoreTo {
     /// The version, as `versions` lists it
     pub version: Option<u64>,
-    /// A moment, as in 2026-03-01T09:30:00Z
+    /// Restore the state at this time, such as 2026-03-01T09:30:00Z
     #[arg(long, value_parser = moment)]
     pub time: Option<Timestamp>,
 }

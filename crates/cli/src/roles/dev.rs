@@ -1,7 +1,8 @@
-//! The role `dev`: a whole cluster with a gateway in one process, on loopback, with what a newcomer needs printed.
+//! The `dev` role: runs a whole cluster with a gateway in one process, on loopback, and prints getting-started
+//! instructions.
 //!
-//! Its hosts are the real ones on real sockets; only the process is shared. Their addresses and their cluster token are
-//! chosen at the first start and kept in the folder, because a cluster knows its hosts by them.
+//! The hosts are real and use real sockets; they only share the process. Their addresses and the cluster token are
+//! chosen at the first start and saved in the data folder, because the cluster identifies its hosts by them.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -28,21 +29,21 @@ use crate::verbs::operator::mint_for;
 use crate::verbs::print;
 
 const PLAN: &str = "dev.json";
-/// How long the first election and the first table may take.
+/// Timeout for the first election and the creation of the cluster table.
 const BORN_WITHIN: Duration = Duration::from_secs(30);
-/// The room of the page, which makes it: another one than that of the commands, which make theirs.
+/// Room that the web page creates and opens. It differs from the room that the printed example commands create.
 const PAGE_ROOM: &str = "lobby";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// What a development cluster keeps about itself.
+/// Settings of a development cluster that are saved across restarts.
 #[derive(Debug, Serialize, Deserialize)]
 struct Plan {
-    /// Internal addresses, one a host.
+    /// Internal address of each host.
     hosts: Vec<String>,
     cluster_token: String,
 }
 
-/// Runs a development cluster until it is told to stop.
+/// Runs a development cluster until SIGTERM or SIGINT.
 pub async fn run(config: DevConfig) -> Result<()> {
     ensure!(
         store::KEEPS_DATA || config.data == DevData::Ephemeral,
@@ -85,7 +86,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let participant_token = participant_token(&hosts[0].host, &config).await?;
     let greeting = greeting(&folder, &plan, &format!("http://{address}"), &config, &participant_token);
     if let Err(error) = print::text(&greeting) {
-        // Whoever started it may have stopped reading; the cluster serves others too.
+        // The parent process may have closed stdout; keep serving other clients.
         warn!(%error, "the greeting could not be printed");
     }
     told_to_stop().await?;
@@ -94,13 +95,13 @@ pub async fn run(config: DevConfig) -> Result<()> {
     if let Some(telemetry) = Arc::into_inner(telemetry) {
         telemetry.finish().await;
     }
-    // Together: one by one, those that are left would hold elections for the others' shards.
+    // Stop all hosts at once. Otherwise the remaining hosts would hold elections for the stopped hosts' shards.
     futures::future::try_join_all(hosts.into_iter().map(RunningHost::stop)).await?;
     Ok(())
 }
 
-/// A listener, and one on the same port of the other loopback address, if the machine has that: `localhost` means `::1` to
-/// some clients and 127.0.0.1 to others.
+/// Adds a listener on the same port of the other loopback address, if the machine has one, because `localhost` resolves
+/// to `::1` for some clients and to 127.0.0.1 for others.
 async fn with_other_loopback(listener: TcpListener, address: SocketAddr) -> Vec<TcpListener> {
     let (v4, v6) = (IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST));
     let other = match address.ip() {
@@ -117,7 +118,7 @@ async fn with_other_loopback(listener: TcpListener, address: SocketAddr) -> Vec<
     }
 }
 
-/// The data folder, and what removes it when it is ephemeral.
+/// Returns the data folder and, if it is ephemeral, a guard that removes it when dropped.
 fn folder(data: &DevData) -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     match data {
         DevData::Folder(folder) => {
@@ -131,7 +132,7 @@ fn folder(data: &DevData) -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     }
 }
 
-/// The cluster's plan: the one its folder has, or a new one; with the listeners of its hosts.
+/// Loads the cluster's saved settings or creates new ones, and binds a listener for each host.
 async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
     let path = folder.join(PLAN);
     if path.exists() {
@@ -184,8 +185,8 @@ async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
     mint_for(&table, &config.project, &spec)
 }
 
-/// The line with `export` also sets the hosts' addresses and the cluster token: `conclave status` and the other operator's
-/// commands ask the hosts themselves, which take no participant token.
+/// Builds the getting-started text. Its `export` line also sets the host addresses and the cluster token, because
+/// operator commands such as `conclave status` call hosts directly, and hosts do not accept participant tokens.
 fn greeting(folder: &Path, plan: &Plan, address: &str, config: &DevConfig, token: &str) -> String {
     format!(
         "Conclave: {hosts} hosts and a gateway, data in {data}
@@ -221,7 +222,7 @@ Ctrl-C ends the cluster; {end}
     )
 }
 
-/// What makes `conclave` a command where it is not one yet.
+/// Returns a `PATH=` assignment that adds this binary's folder, or an empty string if it is already on the path.
 fn path_to_self() -> String {
     let own = std::env::current_exe().ok();
     let Some(folder) = own.as_deref().and_then(Path::parent) else { return String::new() };
@@ -232,7 +233,7 @@ fn path_to_self() -> String {
     }
 }
 
-/// A listener whose port the system does not give to connections, so that it is free again at the next start.
+/// Binds a port below the system's ephemeral range, so that the port is still free at the next start.
 async fn bind_lasting() -> Result<TcpListener> {
     const PORTS: std::ops::Range<u16> = 17_000..32_000;
     const ATTEMPTS: usize = 100;

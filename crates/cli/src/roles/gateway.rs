@@ -1,4 +1,4 @@
-//! The role `gateway`.
+//! Starts and stops a gateway process.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{bind, start_telemetry, told_to_stop};
 use crate::config::{Address, GatewayConfig};
 use crate::system_clock::SystemClock;
 
-/// Runs a gateway until it is told to stop; then sends its sessions away and ends.
+/// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
 pub async fn run(config: GatewayConfig) -> Result<()> {
     let (telemetry, identity) = start_telemetry("conclave-gateway", &config.log, config.log_format)?;
     let listener = bind(&config.listen).await?;
@@ -38,7 +38,7 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     told.and(served)
 }
 
-/// Serves a gateway until `stop`; `dev` has one beside its hosts.
+/// Runs a gateway until `stop` is cancelled. Also used by the `dev` role.
 pub(super) async fn serve(
     hosts: Vec<String>,
     token: ClusterToken,

@@ -1,4 +1,4 @@
-//! The role `host`.
+//! Starts and stops a host process.
 
 use std::path::Path;
 use std::pin::pin;
@@ -19,7 +19,7 @@ use crate::config::{Address, Bootstrap, ClusterConfig, HostConfig, LogBounds};
 use crate::log_thread::LogThread;
 use crate::system_clock::SystemClock;
 
-/// Runs a host until it is told to stop; then hands its leaderships over and ends.
+/// Runs a host until SIGTERM or SIGINT, then transfers leadership of its shards and exits.
 pub async fn run(config: HostConfig) -> Result<()> {
     ensure!(
         store::KEEPS_DATA,
@@ -71,7 +71,7 @@ fn open_folder(path: &Path, token: &ClusterToken, bootstrap: &Bootstrap, adverti
     })
 }
 
-/// How long the log writer may take once the host has stopped.
+/// Time that the log writer gets to exit after the host has stopped.
 const LOG_ENDS_WITHIN: Duration = Duration::from_secs(10);
 
 /// A host and the thread that its log is written on.

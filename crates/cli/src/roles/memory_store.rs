@@ -1,10 +1,10 @@
-//! Opens a host's store in a build without RocksDB: in memory, so that it ends with the process.
+//! Opens an in-memory store for builds without RocksDB. Its data is lost when the process exits.
 
 use anyhow::Result;
 use conclave_cluster::DataFolder;
 use conclave_storage::MemoryEngine;
 
-/// Whether a host finds again what it stored before its last start.
+/// True if stored data survives a restart of the host.
 pub const KEEPS_DATA: bool = false;
 
 /// Returns an empty store; the folder holds only the host's identity.
@@ -12,7 +12,7 @@ pub fn open(_folder: &DataFolder) -> Result<MemoryEngine> {
     Ok(MemoryEngine::new())
 }
 
-/// There is nothing to wait for: no other process has this store.
+/// Returns immediately, because no other process can have an in-memory store open.
 pub async fn closed_elsewhere(_folder: &DataFolder) -> Result<()> {
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! Opens a host's store, or begins the next one in place of a store that must not be used again.
+//! Opens a host's RocksDB store, or replaces a damaged or missing store with an empty one.
 //!
-//! A store that is damaged or gone had voted and acknowledged: the host goes on with an empty store of a higher number,
-//! and the cluster gives it new replicas. A store that cannot be opened for any other reason stops the start, because
-//! what it holds may be whole.
+//! A damaged or missing store has forgotten its Raft votes and acknowledgements. The host therefore continues with an
+//! empty store of a higher generation, and the cluster assigns it new replicas. If the store cannot be opened for any
+//! other reason, startup fails, because its data may be intact.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -22,10 +22,10 @@ use tracing::{error, info};
 
 use crate::system_clock::SystemClock;
 
-/// Whether a host finds again what it stored before its last start.
+/// True if stored data survives a restart of the host.
 pub const KEEPS_DATA: bool = true;
 
-/// The store in use: open, or not to be used again.
+/// Result of opening the current store: usable, or damaged and never to be used again.
 enum Opened {
     Whole(Box<RocksEngine>),
     Damaged(String),
@@ -35,7 +35,7 @@ enum Opened {
 const CLOSED_WITHIN: Duration = Duration::from_secs(15);
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns once no other process has the store open. Until then its files change, and would look damaged.
+/// Waits until no other process has the store open. Until then its files may change and would look damaged.
 pub async fn closed_elsewhere(folder: &DataFolder) -> Result<()> {
     let store = folder.store_path();
     let lock = store.join("LOCK");
@@ -48,12 +48,12 @@ pub async fn closed_elsewhere(folder: &DataFolder) -> Result<()> {
         ensure!(Instant::now() < deadline, "{} is in use by another process; stop it", store.display());
         sleep(LOCK_PAUSE).await;
     }
-    // The other process may have condemned the store before it ended.
+    // The other process may have marked the store as damaged before it exited.
     folder.reload()?;
     Ok(())
 }
 
-/// Whether another process holds the lock that RocksDB takes on this file.
+/// True if another process holds RocksDB's lock on this file.
 fn is_locked(path: &Path) -> io::Result<bool> {
     let file = match OpenOptions::new().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -66,7 +66,7 @@ fn is_locked(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// The folder's store. Damage that shows later ends the process, once it is written down.
+/// Opens the data folder's store. If damage is detected later, it is recorded in the folder and the process aborts.
 pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
     if folder.condemned().is_none() {
         match open_present(folder)? {
@@ -110,12 +110,12 @@ fn open_present(folder: &DataFolder) -> Result<Opened> {
     }
 }
 
-/// Whatever is found on whatever thread, nothing more may be answered from the store.
+/// Returns a handler that records the damage and aborts the process, so that no thread serves more data from the store.
 fn end_when_damaged(verdict: StoreVerdict) -> Arc<Damage> {
     Damage::new(move |reason| {
         match verdict.condemn(reason) {
             Ok(()) => error!(reason, "the store is damaged and condemned: the process stops"),
-            // Found again, if it is read again.
+            // The damage could not be recorded, but the next read of the same data will detect it again.
             Err(unwritten) => error!(reason, %unwritten, "the store is damaged: the process stops"),
         }
         process::abort();
@@ -138,7 +138,7 @@ mod tests {
         DataFolder::open(path, &token, Origin::founder(hosts, "a:1").expect("a founder")).expect("a folder")
     }
 
-    /// Opens, writes something and closes.
+    /// Opens the store, writes a key, closes it, and returns the store's generation.
     fn use_store(path: &Path) -> u32 {
         let folder = folder(path);
         let engine = open(&folder).expect("a store");
@@ -156,7 +156,7 @@ mod tests {
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
         let second = use_store(root.path());
         assert!(second > 1 && use_store(root.path()) == second);
-        // An empty disk in its place is a lost one too.
+        // An empty folder in place of the store also counts as a lost disk.
         let store = folder(root.path()).store_path();
         fs::remove_dir_all(&store).expect("a lost disk");
         fs::create_dir(&store).expect("an empty disk");

@@ -1,13 +1,13 @@
-//! Bodies of items and messages as they are printed: in full for programs, on one line for people.
+//! Formats item and message bodies: in full for JSON output, on one line for tables.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-/// Most characters of a body in a line that shows it only.
+/// Maximum number of characters in a body excerpt.
 const EXCERPT: usize = 120;
 
-/// JSON as JSON, text as text, other bytes as base64; and which of them it is.
+/// Returns the body as JSON, text or base64, together with the name of that encoding.
 pub fn value(body: &[u8], content_type: &str) -> (Value, &'static str) {
     if is_json(content_type)
         && let Ok(value) = serde_json::from_slice(body)
@@ -18,7 +18,7 @@ pub fn value(body: &[u8], content_type: &str) -> (Value, &'static str) {
     (json!(text), encoding)
 }
 
-/// Bytes as text where they are that, and how they were written.
+/// Returns the bytes as text if they are UTF-8, or else as base64, together with the name of the encoding.
 pub fn text_or_base64(bytes: &[u8]) -> (String, &'static str) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (text.to_owned(), "text"),
@@ -26,13 +26,13 @@ pub fn text_or_base64(bytes: &[u8]) -> (String, &'static str) {
     }
 }
 
-/// All of a body on one line. Control characters would move the reader's cursor.
+/// Returns the whole body on one line, replacing control characters, which would move the terminal's cursor.
 pub fn line(body: &[u8]) -> String {
     let printable = |c: char| if c.is_control() { ' ' } else { c };
     text_or_base64(body).0.chars().map(printable).collect()
 }
 
-/// The beginning of a body on one line; of bytes that are no text only how many they are.
+/// Returns the start of a body on one line, or only its size if it is not text.
 pub fn excerpt(body: &[u8]) -> String {
     if std::str::from_utf8(body).is_err() {
         return format!("{} bytes", body.len());

@@ -1,4 +1,4 @@
-//! `conclave room sync …`
+//! Implements `conclave room sync …`.
 
 mod versions;
 
@@ -88,7 +88,7 @@ async fn show(client: &Client, output: Output, target: &DocumentArgs, pointer: S
     print::line(&serde_json::to_string_pretty(&shown)?)
 }
 
-/// Opening a document makes it; there is nothing to push.
+/// Creates an empty document by opening it; no update needs to be pushed.
 async fn create(client: &Client, output: Output, target: &DocumentArgs) -> Result<()> {
     let request = v1::OpenDocumentRequest { name: name(target), create: Some(true), ..Default::default() };
     let mut stream = client.open_document(request).await?;
@@ -114,7 +114,7 @@ async fn run_follow(client: &Client, output: Output, target: &DocumentArgs, foll
     events::print_all(output, &follow.end, async || stream.next().await).await
 }
 
-/// The JSON may be larger than one answer, so it comes in pages as large as there are.
+/// Reads a document's JSON in pages of the maximum size, because it may not fit in one response.
 async fn describe(
     client: &Client,
     target: &DocumentArgs,
@@ -150,7 +150,7 @@ fn name(target: &DocumentArgs) -> String {
     format!("{}/documents/{}", rooms::name(&target.room), target.document)
 }
 
-/// The path without its room.
+/// Returns the document's path without the room prefix.
 fn path(document: &v1::Document) -> &str {
     document.name.split_once("/documents/").map_or(document.name.as_str(), |(_, path)| path)
 }

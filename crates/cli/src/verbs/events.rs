@@ -1,4 +1,4 @@
-//! Streams of events as they come: a line each for people, or a JSON object a line for programs.
+//! Prints event streams, one table row or one JSON object per line.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use serde_json::{Map, Value, json};
 use super::{body, print, queue};
 use crate::flags::{EndArgs, Output};
 
-/// How long a verb tries to take a lost stream up again.
+/// Time for which a command keeps trying to resume a lost stream.
 pub const RECONNECT_FOR: Duration = Duration::from_secs(60);
 
-/// Prints updates until they end, or as far as is wanted.
+/// Prints updates until the stream ends or a stop condition in `end` is met.
 pub async fn print_all(
     output: Output,
     end: &EndArgs,
@@ -55,9 +55,9 @@ struct Entry {
     time: Option<String>,
     participant: String,
     kind: &'static str,
-    /// For people.
+    /// Text for table output.
     summary: String,
-    /// For programs.
+    /// Fields for JSON output.
     fields: Map<String, Value>,
 }
 
@@ -96,7 +96,7 @@ impl Entry {
     }
 }
 
-/// The kind of an event, how people read it, and its fields.
+/// Returns an event's kind, its summary for table output, and its fields for JSON output.
 fn contents(kind: Kind) -> (&'static str, String, Value) {
     match kind {
         Kind::Message(message) => {
@@ -200,7 +200,7 @@ pub fn participant(participant: &v1::Participant) -> Value {
     })
 }
 
-/// The name without its room.
+/// Returns the participant's name without the room prefix.
 pub fn short_name(participant: &v1::Participant) -> &str {
     participant.name.rsplit('/').next().unwrap_or_default()
 }
@@ -233,7 +233,7 @@ fn line(output: Output, entry: &Entry) -> String {
     }
 }
 
-/// What comes is not known beforehand, so the widths are those of what usually comes.
+/// Formats a row with fixed widths that fit typical values, because later rows of a stream are not known yet.
 fn columns(revision: &str, time: &str, participant: &str, kind: &str, what: &str) -> String {
     format!("{revision:<8}  {time:<24}  {participant:<12}  {kind:<20}  {what}").trim_end().to_owned()
 }

@@ -1,11 +1,11 @@
-//! Why a verb failed, as people read it: the error, the cluster's reason for it, and what to do.
+//! Formats a failed command's error message, error reason and suggested fix.
 
 use std::fmt::Write;
 
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason;
 
-/// The lines that a failed command prints.
+/// Returns the text that a failed command prints.
 pub fn explain(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error:#}");
     let reason = error.downcast_ref::<ClientError>().and_then(|error| error.reason);
@@ -20,7 +20,7 @@ pub fn explain(error: &anyhow::Error) -> String {
     text
 }
 
-/// None where the message says all there is to do.
+/// Returns a suggested fix, or `None` if the error message is sufficient.
 fn remedy(reason: ErrorReason) -> Option<&'static str> {
     let remedy = match reason {
         ErrorReason::TokenMissing | ErrorReason::TokenInvalid => {

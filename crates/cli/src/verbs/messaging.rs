@@ -1,4 +1,4 @@
-//! `conclave room messaging …`
+//! Implements `conclave room messaging …`.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ async fn run_follow(client: &Client, output: Output, room: &RoomName, follow: &F
     events::print_all(output, &follow.end, async || stream.next().await).await
 }
 
-/// To those named, or to all if nobody is.
+/// Sends ephemeral messages to the participants in `to`, or to all listeners if `to` is empty.
 async fn send(client: &Client, output: Output, room: &RoomName, to: Vec<String>, message: MessageArgs) -> Result<()> {
     let mut sent = Vec::new();
     for message in messages(message)? {
@@ -56,7 +56,7 @@ async fn send(client: &Client, output: Output, room: &RoomName, to: Vec<String>,
     print::records(output, &["lane", "receivers", "missing"], &sent)
 }
 
-/// A session, because it keeps the participant attached and itself connected.
+/// Prints ephemeral messages. Uses a session, which reconnects automatically and keeps the participant attached.
 async fn listen(
     client: &Client,
     output: Output,

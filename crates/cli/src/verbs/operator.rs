@@ -1,4 +1,4 @@
-//! The operator's verbs: they speak to hosts, by the cluster token.
+//! Implements the operator commands, which call hosts directly using the cluster token.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::config::Address;
 use crate::flags::{CreateToken, LeaderArgs, OperatorFlags};
 use crate::system_clock::SystemClock;
 
-/// How long hosts may take to answer.
+/// Timeout for responses from hosts.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// Runs `conclave token create`.
@@ -45,7 +45,7 @@ pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
     Ok(())
 }
 
-/// Makes a token with a key that the cluster has for the project.
+/// Creates a token signed with one of the cluster's keys for the project.
 pub fn mint_for(table: &ClusterTable, project: &ProjectId, spec: &TokenSpec) -> Result<String> {
     let key = table.token_keys.values().find(|key| key.project == *project);
     let key = key.with_context(|| format!("the cluster has no token key for project {project}"))?;
@@ -70,12 +70,12 @@ pub(super) async fn table(client: &TableClient) -> Result<Arc<ClusterTable>> {
     found.clone().context("the table went away")
 }
 
-/// The scopes that can be given, as the refusal of others lists them.
+/// The valid scopes, as listed in the error for an unknown scope.
 const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.send, queues.receive, queues.list, \
                       messaging.broadcast, messaging.send, messaging.read, messaging.list, sync, sync=PATH, \
                       sync.read=PATH";
 
-/// No scope given means all.
+/// Converts scope names to rights. An empty list grants all rights.
 fn rights(scopes: &[String]) -> Result<Rights> {
     if scopes.is_empty() {
         return Ok(Rights::admin());
@@ -105,7 +105,7 @@ fn rights(scopes: &[String]) -> Result<Rights> {
     Ok(rights)
 }
 
-/// Adds paths to those that may be opened; the first that matches decides, so the order is that of the flags.
+/// Appends a document path permission. The first matching path wins, so the order of the flags is preserved.
 fn grant(sync: &mut SyncRights, path: &str, read_only: bool) {
     let path = SyncPath { pattern: path.into(), read_only };
     match sync {

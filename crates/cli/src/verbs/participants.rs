@@ -1,4 +1,4 @@
-//! `conclave room participants …`
+//! Implements `conclave room participants …`.
 
 use anyhow::{Context, Result};
 use conclave_client::{Client, Session};
@@ -37,7 +37,7 @@ pub async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()
     }
 }
 
-/// Holds a session, which keeps the participant attached; its orderly end takes the participant out.
+/// Keeps a session open so that the participant stays attached. Closing the session detaches the participant.
 async fn run_attach(client: &Client, output: Output, attach: AttachArgs) -> Result<()> {
     let session = Session::open(client, &rooms::name(&attach.room)).await?;
     let request = v1::AttachParticipantRequest {

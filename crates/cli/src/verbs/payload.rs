@@ -1,4 +1,4 @@
-//! What a verb sends: bodies from the command line, from files and from standard input.
+//! Reads the bodies to send from the command line, files and standard input.
 
 use std::io::Read;
 use std::path::Path;
@@ -14,7 +14,7 @@ pub struct Content {
     pub content_type: &'static str,
 }
 
-/// One content for each that was given: JSON first, then texts, then files.
+/// Returns one body per argument: JSON first, then texts, then files.
 pub fn read(payload: Payload) -> Result<Vec<Content>> {
     let json = payload.json.into_iter().map(|json| Content { body: json.into(), content_type: "application/json" });
     let mut contents: Vec<Content> = json.chain(payload.text.into_iter().map(text)).collect();
@@ -25,7 +25,7 @@ pub fn read(payload: Payload) -> Result<Vec<Content>> {
     Ok(contents)
 }
 
-/// A text as it is.
+/// Wraps text as a `text/plain` body.
 pub fn text(text: String) -> Content {
     Content { body: text.into(), content_type: "text/plain; charset=utf-8" }
 }

@@ -1,4 +1,4 @@
-//! Results as aligned columns for people, or as one JSON document for programs.
+//! Prints results as an aligned table or as one JSON document.
 
 use std::io::Write;
 
@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::flags::Output;
 
-/// Characters up to which a cell widens its column. A longer cell moves the rest of its own row only: otherwise one large
-/// body would pad all rows to its width, and above 65,535 `format!` panics.
+/// Longest cell, in characters, that still widens its column. A longer cell shifts only the rest of its own row.
+/// Otherwise one large body would pad all rows to its width, and `format!` panics on widths above 65,535.
 const MAX_COLUMN_WIDTH: usize = 200;
 
 /// Prints records that all have the same columns.
@@ -16,7 +16,7 @@ pub fn records(output: Output, columns: &[&str], records: &[Vec<Value>]) -> Resu
     text(&rendered(output, columns, records)?)
 }
 
-/// Records as they are printed.
+/// Renders records in the given output format.
 pub fn rendered(output: Output, columns: &[&str], records: &[Vec<Value>]) -> Result<String> {
     let object = |record: &Vec<Value>| {
         let pairs = columns.iter().map(|column| (*column).to_owned()).zip(record.iter().cloned());
@@ -28,31 +28,31 @@ pub fn rendered(output: Output, columns: &[&str], records: &[Vec<Value>]) -> Res
     }
 }
 
-/// One JSON document as it is printed.
+/// Pretty-prints a JSON document with a trailing newline.
 pub fn document(value: &Value) -> Result<String> {
     Ok(serde_json::to_string_pretty(value)? + "\n")
 }
 
-/// Prints one line of a stream, at once.
+/// Prints one line of a stream and flushes.
 pub fn line(line: &str) -> Result<()> {
     text(&format!("{line}\n"))
 }
 
-/// Prints text that has its line ends, at once.
+/// Prints text without adding a newline, and flushes.
 pub fn text(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes())?;
     Ok(out.flush()?)
 }
 
-/// Names and their values, one a line.
+/// Renders names and values, one pair per line.
 pub fn fields(fields: &[(&str, String)]) -> String {
     let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let line = |(name, value): &(&str, String)| format!("{name:<width$}  {value}").trim_end().to_owned() + "\n";
     fields.iter().map(line).collect()
 }
 
-/// Records in columns as wide as their widest cell, up to [`MAX_COLUMN_WIDTH`]. Every cell is printed in full.
+/// Renders records in columns as wide as their widest cell, up to [`MAX_COLUMN_WIDTH`]. No cell is truncated.
 pub fn table(columns: &[&str], records: &[Vec<Value>]) -> String {
     let head: Vec<String> = columns.iter().map(|column| column.to_uppercase().replace('_', " ")).collect();
     let rows: Vec<Vec<String>> = records.iter().map(|record| record.iter().map(cell).collect()).collect();

@@ -1,4 +1,4 @@
-//! `conclave room queue …`
+//! Implements `conclave room queue …`.
 
 mod configure;
 mod delete;

@@ -1,4 +1,4 @@
-//! `conclave rooms …`
+//! Implements `conclave rooms …`.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ async fn list(client: &Client, page_size: u32) -> Result<Vec<v1::Room>> {
     }
 }
 
-/// Replaces only what was given.
+/// Updates a room, replacing only the fields whose flags were given.
 async fn update(
     client: &Client,
     room: &RoomName,

@@ -1,4 +1,5 @@
-//! `conclave status`: the hosts with their stores, or the shards with their leaders; what is stopped, and why.
+//! Implements `conclave status`: lists hosts with their stores or shards with their leaders, including stopped replicas
+//! and the reasons.
 
 use anyhow::Result;
 use conclave_cluster::{ClusterTable, MetaClient};
@@ -13,11 +14,11 @@ use crate::flags::StatusArgs;
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
 const SHARD_COLUMNS: [&str; 8] = ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind"];
-/// Most entries that a replica may lack and still count as caught up: hosts answer one after the other, and the shard is
-/// written to meanwhile.
+/// Maximum lag, in log entries, at which a replica counts as caught up. Some lag is normal, because hosts respond at
+/// different times while writes continue.
 const CAUGHT_UP_WITHIN: u64 = 1_000;
 
-/// A host of the table, and what it says of itself.
+/// A host from the cluster table and its reported status.
 struct Asked {
     address: String,
     status: Result<GetHostStatusResponse, String>,
@@ -71,7 +72,7 @@ fn host(asked: &Asked) -> Vec<Value> {
     ]
 }
 
-/// A host's part in the metadata group.
+/// Returns a host's role in the metadata group.
 fn metadata_part(replica: Option<&ShardStatus>) -> Option<&'static str> {
     let replica = replica?;
     Some(match (replica.stopped_reason.is_some(), replica.leading) {
@@ -91,7 +92,7 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[Asked]) -> Vec<Value> {
             Some((asked.address.as_str(), replica))
         })
         .collect();
-    // Of two that say so, the older leadership has not heard of its end yet.
+    // If two replicas claim to lead, the one with the lower term has not yet learned that it was replaced.
     let leader = replicas.iter().filter(|(_, replica)| replica.leading).max_by_key(|(_, replica)| replica.term);
     let stopped: Vec<&str> =
         replicas.iter().filter(|(_, replica)| replica.stopped_reason.is_some()).map(|(address, _)| *address).collect();
@@ -110,14 +111,14 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[Asked]) -> Vec<Value> {
     ]
 }
 
-/// Returns the hosts whose replica of a shard has not caught up: it is silent, missing, stopped, without a vote, or lacks
-/// entries that the leader has applied.
+/// Returns the hosts whose replica of a shard has not caught up: it is unreachable, missing, stopped, not a voter, or
+/// lacks entries that the leader has applied.
 fn behind<'a>(
     members: &[(ReplicaId, &'a str)],
     replicas: &[(&str, &ShardStatus)],
     leader: Option<&ShardStatus>,
 ) -> Vec<&'a str> {
-    // Without a leader, the replica that has applied most tells how far the shard is.
+    // Without a leader, compare against the replica with the highest applied index.
     let furthest = || replicas.iter().map(|(_, replica)| *replica).max_by_key(|replica| replica.applied_index);
     let reference = leader.or_else(furthest);
     let has_caught_up = |id: ReplicaId, address: &str| {

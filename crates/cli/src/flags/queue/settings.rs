@@ -1,4 +1,4 @@
-//! What a queue is told to do, by `create` and `update`.
+//! Queue settings flags, shared by `create` and `update`.
 
 use std::time::Duration;
 
@@ -20,65 +20,65 @@ pub struct SettingsArgs {
     pub settings: Settings,
 }
 
-/// The value in brackets is that of a new queue.
+/// Values in brackets are the defaults for a new queue.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Settings {
-    /// Whether it takes and hands out items [new queue: active]
+    /// State, which controls whether the queue accepts and delivers items [new queue: active]
     #[arg(long, value_enum)]
     pub state: Option<QueueState>,
-    /// Lease of a delivery whose receive names none, 1s to 12h [new queue: 30s]
+    /// Lease duration if the receive does not specify one, 1s to 12h [new queue: 30s]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
     pub lease: Option<Duration>,
-    /// Deliveries of an item after which it is a dead letter, to 1000; 0 for as many as it takes [new queue: 10]
+    /// Number of deliveries after which an item is dead-lettered, up to 1000; 0 for unlimited [new queue: 10]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(0..=i64::from(MAX_MAX_ATTEMPTS)))]
     pub max_attempts: Option<u32>,
-    /// How long an item waits after its first failed delivery, doubled with each further one, to 12h [new queue: 0s]
+    /// Delay after an item's first failed delivery, doubled after each further failure, up to 12h [new queue: 0s]
     #[arg(long, value_parser = duration::within(0..=MAX_BACKOFF_MS))]
     pub backoff: Option<Duration>,
-    /// Longest such wait, to 12h [new queue: 1m]
+    /// Upper bound of the backoff, up to 12h [new queue: 1m]
     #[arg(long, value_parser = duration::within(0..=MAX_BACKOFF_MS))]
     pub max_backoff: Option<Duration>,
-    /// How long the ids of messages are remembered, to 168h (7 days); 0s for not at all [new queue: 5m]
+    /// Time for which message ids are remembered, up to 168h (7 days); 0s disables deduplication [new queue: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::within(0..=MAX_DEDUPLICATION_WINDOW_MS))]
     pub deduplication_window: Option<Duration>,
-    /// Most items, whatever their state, 1 to 100000000 [new queue: 10000000]
+    /// Maximum number of items in any state, 1 to 100000000 [new queue: 10000000]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=MAX_MAX_ITEMS))]
     pub max_items: Option<u64>,
-    /// Most bytes of all items, to 1 TiB; 0 for no bound [new queue: 0]
+    /// Maximum total size of all items, up to 1 TiB; 0 for no limit [new queue: 0]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(0..=MAX_QUEUE_BYTES))]
     pub max_bytes: Option<u64>,
-    /// What a send does that would make it larger than it may be [new queue: reject]
+    /// Policy for a send that would exceed the queue's size limits [new queue: reject]
     #[arg(long, value_enum)]
     pub overflow: Option<Overflow>,
-    /// How long items live that are sent from now on, to 8784h (366 days); 0s for ever [new queue: 0s]
+    /// Time to live of items sent from now on, up to 8784h (366 days); 0s for no limit [new queue: 0s]
     #[arg(long, value_parser = duration::within(0..=MAX_ITEM_TIME_MS))]
     pub retention: Option<Duration>,
-    /// Most deliveries that are out at once, 1 to 10000 [new queue: 1000]
+    /// Maximum number of deliveries leased at once, 1 to 10000 [new queue: 1000]
     #[arg(long, value_name = "COUNT", value_parser = in_flight(*MAX_IN_FLIGHT_RANGE.start()))]
     pub max_in_flight: Option<u32>,
-    /// The same for each consumer, to 10000; 0 for no bound of its own [new queue: 0]
+    /// Maximum number of deliveries leased to one consumer, up to 10000; 0 for no per-consumer limit [new queue: 0]
     #[arg(long, value_name = "COUNT", value_parser = in_flight(0))]
     pub max_in_flight_per_consumer: Option<u32>,
-    /// Queue of the same room for dead letters; '' for this queue's name with .dead behind it [new queue: '']
+    /// Dead-letter queue in the same room; '' for this queue's name followed by .dead [new queue: '']
     #[arg(long, value_name = "QUEUE", value_parser = name_or_empty)]
     pub dead_letter_queue: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum QueueState {
-    /// Takes items and hands them out
+    /// Accepts and delivers items
     Active,
-    /// Takes items and hands out none
+    /// Accepts items but delivers none
     Paused,
-    /// Takes and hands out none
+    /// Neither accepts nor delivers items
     Closed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Overflow {
-    /// It is refused
+    /// Reject the send
     Reject,
-    /// The oldest waiting items of the lowest priority go
+    /// Drop the oldest waiting items of the lowest priority
     DropOldest,
 }
 

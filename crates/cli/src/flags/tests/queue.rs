@@ -1,4 +1,4 @@
-//! `conclave room queue …`
+//! Tests the parsing of `conclave room queue …`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Versions of documents: saved, listed, compared and restored.
+//! Commands that save, list, compare and restore document versions.
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
@@ -26,7 +26,7 @@ pub async fn list(client: &Client, output: Output, target: &DocumentArgs) -> Res
 
 const COLUMNS: [&str; 6] = ["version", "change_time", "create_time", "author", "size_bytes", "label"];
 
-/// What nobody saved has no author.
+/// Returns a version's table row; automatic versions have no author.
 fn record(version: &v1::DocumentVersion) -> Vec<Value> {
     let times = [version.change_time, version.create_time].map(|time| json!(time.map(|time| time.to_string())));
     let author = if version.automatic { Value::Null } else { json!(version.author) };
@@ -40,7 +40,7 @@ pub async fn save(client: &Client, output: Output, target: &DocumentArgs, label:
     print::records(output, &["document", "version"], &[vec![json!(target.document.as_str()), json!(version)]])
 }
 
-/// For people a line a change; for programs as the API says it.
+/// Prints a diff: one line per change for table output, or the API's structure for JSON output.
 pub async fn diff(client: &Client, output: Output, target: &DocumentArgs, from: u64, to: Option<u64>) -> Result<()> {
     let (from_version, to_version) = (from, to.unwrap_or_default());
     let request = v1::DiffDocumentRequest { name: name(target), from_version, to_version, ..Default::default() };

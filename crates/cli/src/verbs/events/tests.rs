@@ -82,7 +82,8 @@ fn every_kind_of_event_is_one_line() {
     }
 }
 
-/// How many updates are taken of three batches of two events with Live behind the first.
+/// Returns how many updates `print_all` reads from this stream: a batch, `Live`, then two more batches, with two events
+/// per batch.
 async fn taken(end: EndArgs) -> usize {
     let batch = || UpdateKind::Events(EventBatch::of(&[message(b"a", v1::Lane::Durable), v1::Event::default()]));
     let live = || UpdateKind::Live(v1::Live::default());

@@ -1,4 +1,4 @@
-//! Makes and changes queues.
+//! Commands that create and configure queues.
 
 use anyhow::{Context, Result};
 use conclave_client::{Client, ClientError};
@@ -25,7 +25,7 @@ pub async fn set_state(client: &Client, output: Output, target: &QueueArgs, stat
     change(client, output, target, settings).await
 }
 
-/// Opens a queue, and makes it if it is missing.
+/// Opens a queue, creating it if it is missing.
 pub async fn open(client: &Client, output: Output, target: &QueueArgs) -> Result<()> {
     let settings = Some(v1::QueueSettings { state: Some(State::Active.into()), ..Default::default() });
     let update = v1::UpdateQueueRequest { name: name(target), settings: settings.clone(), ..Default::default() };
@@ -56,7 +56,7 @@ fn print_queue(output: Output, queue: Option<v1::Queue>) -> Result<()> {
     print::text(&describe::settings(output, &queue.context("the answer has no queue")?)?)
 }
 
-/// Only what was given is set.
+/// Converts the flags to queue settings, leaving omitted flags unset.
 fn settings(given: Settings) -> Result<v1::QueueSettings> {
     let state = given.state.map(|state| match state {
         QueueState::Active => State::Active.into(),

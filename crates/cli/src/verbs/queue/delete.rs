@@ -1,4 +1,4 @@
-//! Deletes a queue. Nothing is printed: it is gone.
+//! Deletes a queue. Prints nothing on success.
 
 use anyhow::Result;
 use conclave_client::Client;

@@ -1,4 +1,4 @@
-//! Queues as they are printed: their sizes, settings and statistics.
+//! Formats queue sizes, settings and statistics for output.
 
 use anyhow::Result;
 use conclave_proto::time::ms_of_duration;
@@ -12,7 +12,7 @@ use crate::verbs::print;
 
 const SIZE_COLUMNS: [&str; 8] = ["name", "state", "size", "ready", "leased", "delayed", "grouped", "size_bytes"];
 
-/// The sizes of queues, a row each.
+/// Renders the item counts of queues, one row per queue.
 pub fn sizes(output: Output, queues: &[v1::Queue]) -> Result<String> {
     let record = |queue: &v1::Queue| {
         vec![
@@ -29,7 +29,7 @@ pub fn sizes(output: Output, queues: &[v1::Queue]) -> Result<String> {
     print::rendered(output, &SIZE_COLUMNS, &queues.iter().map(record).collect::<Vec<_>>())
 }
 
-/// One queue and its settings.
+/// Renders one queue and its settings.
 pub fn settings(output: Output, queue: &v1::Queue) -> Result<String> {
     if output == Output::Json {
         return print::document(&Value::Object(queue_fields(queue)));
@@ -56,7 +56,7 @@ pub fn settings(output: Output, queue: &v1::Queue) -> Result<String> {
     ]))
 }
 
-/// One queue's sizes, rates, totals and consumers.
+/// Renders one queue's item counts, rates, totals and consumers as text.
 pub fn stats(response: &v1::GetQueueStatsResponse) -> String {
     let queue = response.queue.clone().unwrap_or_default();
     let stats = response.stats.clone().unwrap_or_default();
@@ -96,7 +96,7 @@ pub fn stats(response: &v1::GetQueueStatsResponse) -> String {
     }
 }
 
-/// The same for programs.
+/// Returns a queue's item counts, rates, totals and consumers as JSON.
 pub fn stats_fields(response: &v1::GetQueueStatsResponse) -> Value {
     let queue = response.queue.clone().unwrap_or_default();
     let stats = response.stats.clone().unwrap_or_default();
@@ -175,7 +175,7 @@ fn overflow(overflow: Overflow) -> &'static str {
     }
 }
 
-/// The name without its room, with what a dead letter's queue has behind it.
+/// Returns the queue's name without the room prefix, followed by `.dead`.
 fn default_dead_letter_queue(queue: &v1::Queue) -> String {
     let name = queue.name.split_once("/queues/").map_or(queue.name.as_str(), |(_, name)| name);
     format!("{name}.dead")
@@ -185,12 +185,12 @@ fn none_at_0(number: u64, none: &str) -> String {
     if number == 0 { none.to_owned() } else { number.to_string() }
 }
 
-/// What the cluster sends is a duration that fits; anything else is shown as 0.
+/// Converts a duration to milliseconds. A missing or out-of-range duration, which the cluster never sends, gives 0.
 fn ms(duration: Option<&Duration>) -> u64 {
     duration.and_then(ms_of_duration).unwrap_or_default()
 }
 
-/// How long it is, to the unit that counts.
+/// Formats an age using at most its two largest units.
 fn age(ms: u64) -> String {
     let s = ms / 1_000;
     let (m, h, d) = (s / 60, s / 3_600, s / 86_400);

@@ -1,4 +1,4 @@
-//! Items and their deliveries as they are printed: a row for people, an object for programs.
+//! Formats queue items and deliveries as table rows or JSON objects.
 
 use anyhow::Result;
 use conclave_proto::time::ms_of_duration;
@@ -12,7 +12,7 @@ use crate::verbs::{body, print};
 const DELIVERY_COLUMNS: [&str; 7] = ["delivery", "send_time", "sender", "priority", "group", "headers", "body"];
 const ITEM_COLUMNS: [&str; 8] = ["item", "attempts", "send_time", "sender", "priority", "group", "standing", "body"];
 
-/// What was received. Bodies are in full: with an acknowledgement this is the last that is seen of them.
+/// Renders received deliveries. Bodies are printed in full, because an acknowledged item cannot be read again.
 pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String> {
     match output {
         Output::Json => print::document(&Value::Array(deliveries.iter().map(delivery_fields).collect())),
@@ -33,7 +33,7 @@ pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String>
     }
 }
 
-/// Items that were looked at.
+/// Renders peeked items.
 pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
     match output {
         Output::Json => print::document(&Value::Array(items.iter().map(item_fields).collect())),
@@ -80,12 +80,12 @@ pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
     }
 }
 
-/// What stands above the lines of a tail.
+/// Returns the header row of `tail --ack`.
 pub fn tail_head() -> String {
     tail_columns("DELIVERY", "SEND TIME", "SENDER", "BODY")
 }
 
-/// One line of a tail.
+/// Formats one delivery as a line of `tail --ack`.
 pub fn tail_line(output: Output, delivery: &v1::Delivery) -> String {
     match output {
         Output::Json => delivery_fields(delivery).to_string(),
@@ -96,12 +96,12 @@ pub fn tail_line(output: Output, delivery: &v1::Delivery) -> String {
     }
 }
 
-/// What stands above the lines of items that are looked at as they come.
+/// Returns the header row of `tail` without `--ack`.
 pub fn watched_head() -> String {
     tail_columns("ITEM", "SEND TIME", "SENDER", "BODY")
 }
 
-/// One of those lines.
+/// Formats one item as a line of `tail` without `--ack`.
 pub fn watched_line(output: Output, item: &v1::QueueItem) -> String {
     match output {
         Output::Json => item_fields(item).to_string(),
@@ -113,7 +113,7 @@ pub fn watched_line(output: Output, item: &v1::QueueItem) -> String {
     }
 }
 
-/// What comes is not known beforehand, so the widths are those of what usually comes.
+/// Formats a row with fixed widths that fit typical values, because later rows of a stream are not known yet.
 fn tail_columns(delivery: &str, time: &str, sender: &str, body: &str) -> String {
     format!("{delivery:<10}  {time:<24}  {sender:<12}  {body}").trim_end().to_owned()
 }
@@ -161,7 +161,7 @@ fn item_fields(item: &v1::QueueItem) -> Value {
     Value::Object(fields)
 }
 
-/// What is to be said of an item beside its state, for people.
+/// Describes an item's lease, ready time, expiry and dead-letter reason for table output.
 fn standing(item: &v1::QueueItem) -> String {
     let mut said = Vec::new();
     if let Some(end) = item.lease_end_time {

@@ -1,4 +1,4 @@
-//! Looks at queues and at items; changes nothing.
+//! Read-only commands that inspect queues and their items.
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
@@ -82,10 +82,10 @@ pub async fn stats(client: &Client, output: Output, stats: &StatsArgs) -> Result
     })
 }
 
-/// An object a line for programs, a paragraph each time for people.
+/// Prints the statistics at each interval, as one JSON object per line or as a block of text.
 async fn watch_stats(client: &Client, output: Output, stats: &StatsArgs) -> Result<()> {
     let mut ticks = interval(stats.interval);
-    // One that came late is not made up for.
+    // Do not catch up on missed ticks.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -1,4 +1,4 @@
-//! Receives items once.
+//! Implements `queue receive`, which makes one receive call.
 
 use anyhow::Result;
 use conclave_client::Client;
@@ -23,7 +23,7 @@ pub async fn run(client: &Client, output: Output, receive: ReceiveArgs) -> Resul
     let received = client.receive_items(request).await?;
     print::text(&items::deliveries(output, &received.deliveries)?)?;
     if receive.ack {
-        // Printed first: what is acknowledged is gone.
+        // Acknowledge only after printing, because acknowledged items are deleted.
         settle::ack_printed(client, &parent, &received.deliveries).await?;
     }
     Ok(())

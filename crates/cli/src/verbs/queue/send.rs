@@ -1,4 +1,4 @@
-//! Sends items: up to 128 a call, all of which or none the queue takes.
+//! Implements `queue send`. Items are sent in atomic batches of up to 128.
 
 use anyhow::{Error, Result, ensure};
 use conclave_client::Client;
@@ -11,7 +11,7 @@ use crate::flags::{Output, SendArgs};
 use crate::verbs::payload::{self, Content};
 use crate::verbs::print;
 
-/// Bodies of one call, so that it stays well below what a request may hold.
+/// Maximum total body size per call, well below the request size limit.
 const CALL_BYTES: usize = 1 << 20;
 const COLUMNS: [&str; 3] = ["item", "revision", "result"];
 
@@ -25,7 +25,7 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
             Ok(response) => sent.extend(rows(count, &response)),
             Err(error) if sent.is_empty() => return Err(error.into()),
             Err(error) => {
-                // What was taken is said all the same.
+                // Print the items that were already sent before returning the error.
                 print::records(output, &COLUMNS, &sent)?;
                 return Err(Error::from(error).context(format!("item {} of those given", sent.len() + 1)));
             }
@@ -34,7 +34,7 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
     print::records(output, &COLUMNS, &sent)
 }
 
-/// Texts first, then what the payload's flags gave.
+/// Builds the items: positional texts first, then those from the payload flags.
 fn items(send: SendArgs) -> Result<Vec<v1::NewItem>> {
     let mut contents: Vec<Content> = send.texts.into_iter().map(payload::text).collect();
     contents.extend(payload::read(send.payload)?);
@@ -59,7 +59,7 @@ fn items(send: SendArgs) -> Result<Vec<v1::NewItem>> {
     Ok(contents.into_iter().map(item).collect())
 }
 
-/// The items in their order, so many a call as it takes.
+/// Splits the items, in order, into batches that each fit in one call.
 fn calls(items: Vec<v1::NewItem>) -> Vec<Vec<v1::NewItem>> {
     let mut calls = Vec::new();
     let (mut call, mut bytes) = (Vec::new(), 0);
@@ -75,7 +75,8 @@ fn calls(items: Vec<v1::NewItem>) -> Vec<Vec<v1::NewItem>> {
     calls
 }
 
-/// Where each item of a call stands. Of duplicates it is not told, but of the first when there is nothing else.
+/// Returns a row with the position of each sent item. Duplicates have no position, except for the first item when all
+/// are duplicates.
 fn rows(count: usize, response: &v1::SendItemsResponse) -> Vec<Vec<Value>> {
     let told = |index: usize| response.duplicates.len() == count && index == 0;
     let mut next = response.first_item;

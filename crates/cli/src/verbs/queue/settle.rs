@@ -1,4 +1,4 @@
-//! What becomes of deliveries and of items: acknowledged, given back, held longer, cancelled.
+//! Commands that acknowledge, nack or extend deliveries, and cancel items.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub async fn cancel(client: &Client, output: Output, target: &QueueArgs, items: 
     print::records(output, &["item", "result"], &cancelled(&items, &results))
 }
 
-/// Acknowledges what was printed. What does not count any more is no failure: it comes again, and it is said.
+/// Acknowledges printed deliveries. A stale delivery only causes a warning, because its item will be redelivered.
 pub async fn ack_printed(client: &Client, parent: &str, printed: &[v1::Delivery]) -> Result<()> {
     let printed: Vec<v1::DeliveryId> = printed.iter().filter_map(|delivery| delivery.id).collect();
     for deliveries in printed.chunks(MAX_BATCH_ITEMS) {
@@ -73,7 +73,7 @@ fn ids(deliveries: &[DeliveryId]) -> Vec<v1::DeliveryId> {
     deliveries.iter().map(|id| v1::DeliveryId { item: id.item, attempt: id.attempt }).collect()
 }
 
-/// What became of each delivery; `done` is the word for one that counted.
+/// Returns a result row for each delivery; `done` is the label for a success.
 fn settled(deliveries: &[DeliveryId], results: &[i32], done: &str) -> Vec<Vec<Value>> {
     let word = |result: i32| match Settled::try_from(result) {
         Ok(Settled::Acked) => done,

@@ -1,11 +1,11 @@
-//! Moves or discards all that a queue holds, so many items a call.
+//! Moves or purges all items of a queue, one batch per call.
 //!
 //! ```text
-//! call ──some, more there──► call … ──goal reached, or nothing done, or nothing left──► end
+//! call ──items remain──► call … ──goal reached, no progress, or queue empty──► end
 //! ```
 //!
-//! The first reply says how much there is; that is the goal. What is sent meanwhile is not waited for, so a busy sender
-//! does not keep it going for ever.
+//! The first reply reports how many items there are, which becomes the goal. Items sent later do not raise the goal, so
+//! a busy sender cannot keep the command running forever.
 
 use std::time::Duration;
 
@@ -21,10 +21,10 @@ use super::{name, name_of};
 use crate::flags::{Output, QueueArgs};
 use crate::verbs::print;
 
-/// How often progress is said at most.
+/// Minimum interval between progress messages.
 const SAY_EVERY: Duration = Duration::from_secs(1);
 
-/// To a queue, or without one dead letters back to where they died.
+/// Moves items to the queue `to`. If `to` is `None`, returns dead letters to their source queues.
 pub async fn move_items(
     client: &Client,
     output: Output,
@@ -42,7 +42,8 @@ pub async fn move_items(
     let swept = sweep("moved", Sweep::new(max, MAX_BATCH_ITEMS as u32), call).await?;
     if to.is_none() && swept.done == 0 {
         let request = v1::GetQueueStatsRequest { name: name(source), ..Default::default() };
-        // A hint alone: who may not see them may still redrive.
+        // The statistics only feed a hint, so ignore errors: a token may be allowed to redrive without being allowed to
+        // read them.
         let stats = client.get_queue_stats(request).await.ok().and_then(|response| response.stats);
         if let Some(hint) = where_letters_are(source, stats.unwrap_or_default(), swept.left) {
             eprintln!("{hint}");
@@ -51,7 +52,7 @@ pub async fn move_items(
     print::records(output, &["moved", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// What to say when a queue had no dead letters to give back.
+/// Returns a hint for a redrive that found no dead letters, such as the name of the actual dead-letter queue.
 fn where_letters_are(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
     let QueueArgs { room, queue } = source;
     let v1::QueueStats { dead_letter_queue, dead_count, .. } = stats;
@@ -75,7 +76,7 @@ pub async fn purge(client: &Client, output: Output, target: &QueueArgs, max: Opt
     print::records(output, &["purged", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// Calls until the sweep is over. `word` says what is done.
+/// Repeats `call` until the sweep is complete. `word` is the verb for progress messages, such as "moved".
 async fn sweep(
     word: &str,
     mut sweep: Sweep,
@@ -96,14 +97,14 @@ async fn sweep(
     Ok(Step { done: sweep.done, left: sweep.left })
 }
 
-/// What one call did, and what it left.
+/// Number of items that one call processed, and number remaining.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Step {
     done: u64,
     left: u64,
 }
 
-/// How far it has come, and how far it shall come.
+/// Progress and goal of a move or purge.
 #[derive(Debug)]
 struct Sweep {
     goal: u64,
@@ -118,7 +119,7 @@ impl Sweep {
         Sweep { goal: max.unwrap_or(u64::MAX), most_a_call, begun: false, done: 0, left: 0 }
     }
 
-    /// How many the next call is to take; none at the end.
+    /// Returns the number of items to request in the next call, or `None` when finished.
     fn ask(&self) -> Option<u32> {
         let wanted = self.goal.saturating_sub(self.done).min(self.most_a_call.into());
         u32::try_from(wanted).ok().filter(|wanted| *wanted > 0)
@@ -144,7 +145,8 @@ mod tests {
 
     use super::*;
 
-    /// Sweeps a queue of so many items, to which `sent` come during each call; what each call was asked for.
+    /// Sweeps a simulated queue of `there` items that gains `sent` items during each call. Returns the total and each
+    /// call's requested count.
     async fn swept(max: Option<u64>, mut there: u64, sent: u64, a_call: u64) -> (Step, Vec<u32>) {
         let mut asked = Vec::new();
         let call = async |ask: u32| {
@@ -160,14 +162,14 @@ mod tests {
     async fn it_ends_when_nothing_is_left() {
         assert_eq!(swept(None, 0, 0, 128).await, (Step { done: 0, left: 0 }, vec![128]));
         assert_eq!(swept(None, 300, 0, 128).await, (Step { done: 300, left: 0 }, vec![128, 128, 44]));
-        // Large items: a call does fewer than it was asked for.
+        // With large items, a call processes fewer than requested.
         assert_eq!(swept(None, 6, 0, 4).await, (Step { done: 6, left: 0 }, vec![128, 2]));
     }
 
     #[tokio::test]
     async fn a_busy_sender_does_not_keep_it_going() {
         let (step, asked) = swept(None, 200, 100, 128).await;
-        // What came during the first call is counted with what was there.
+        // Items sent during the first call count towards the goal.
         assert_eq!((step.done, asked), (300, vec![128, 128, 44]));
     }
 

@@ -1,7 +1,7 @@
-//! Takes items as they come, prints them and acknowledges what was printed.
+//! Implements `queue tail --ack`: receives items as they arrive, prints them and acknowledges them.
 //!
-//! All that come are streamed. So many and no more are received by calls: a stream takes ahead, and what nobody works on
-//! would count as tried.
+//! Without `--max` it uses a consumer stream. With `--max` it uses receive calls, because a stream prefetches items,
+//! and prefetched items that are never printed would count as delivery attempts.
 
 use std::pin::pin;
 
@@ -22,7 +22,7 @@ pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()>
     let parent = name(&tail.target);
     let mut stop = pin!(told_to_stop());
     let ack = async |printed: &[v1::Delivery]| settle::ack_printed(client, &parent, printed).await;
-    // Only while it waits for the next items may it be stopped: what was printed is acknowledged before.
+    // Handle the stop signal only while waiting for items, so that printed items are always acknowledged first.
     if let Some(max) = tail.max {
         let next = async |left| {
             let request = receive_request(tail, left)?;
@@ -53,7 +53,7 @@ fn consume_request(tail: &TailArgs) -> Result<v1::ConsumeItemsRequest> {
     })
 }
 
-/// Asks for no more than are wanted.
+/// Builds a receive request for at most `left` items.
 fn receive_request(tail: &TailArgs, left: u64) -> Result<v1::ReceiveItemsRequest> {
     let most = tail.window.min(MAX_BATCH_ITEMS as u32);
     Ok(v1::ReceiveItemsRequest {
@@ -70,7 +70,7 @@ fn consumer(tail: &TailArgs) -> String {
     tail.consumer.as_ref().map(ToString::to_string).unwrap_or_default()
 }
 
-/// Prints deliveries until they end, or as many as are wanted. `next` is told how many are left to come.
+/// Prints and acknowledges deliveries until they end or `max` is reached. `next` is passed the number still wanted.
 async fn follow(
     output: Output,
     max: u64,
@@ -92,7 +92,7 @@ async fn follow(
     Ok(())
 }
 
-/// Those that an element of the stream brought.
+/// Extracts the deliveries from one stream element.
 fn deliveries(kind: UpdateKind) -> Result<Vec<v1::Delivery>> {
     let events = match kind {
         UpdateKind::Events(batch) => batch.events().context("the deliveries cannot be read")?,
@@ -100,7 +100,7 @@ fn deliveries(kind: UpdateKind) -> Result<Vec<v1::Delivery>> {
     };
     let delivery = |event: v1::Event| match event.kind {
         Some(Kind::Delivery(delivery)) => Some(delivery),
-        // Of a later version.
+        // Ignore other event kinds, which a later version may send.
         _ => None,
     };
     Ok(events.into_iter().filter_map(delivery).collect())

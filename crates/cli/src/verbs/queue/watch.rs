@@ -1,7 +1,7 @@
-//! Prints items as they become ready, without taking them: looks again and again.
+//! Implements `queue tail` without `--ack`: polls the ready items and prints new ones without receiving them.
 //!
-//! What somebody takes between two looks is never seen. A look goes through all pages: what comes later may stand before
-//! what is there, by its priority or because it came back.
+//! An item that arrives and is received between two polls is never shown. Each poll reads all pages, because a new item
+//! can sort before older ones if it has a higher priority or was requeued.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::flags::{Output, TailArgs};
 use crate::roles::told_to_stop;
 use crate::verbs::print;
 
-/// The pause between two looks; as long as the one before took, if that is more.
+/// Minimum pause between polls. If the previous poll took longer, the pause is as long as that poll.
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()> {
@@ -39,7 +39,7 @@ pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()>
     }
 }
 
-/// Prints what is new on each look, until there are no more or as many as are wanted were printed.
+/// Prints the new items of each page, until the pages end or `max` items have been printed.
 async fn follow(
     output: Output,
     max: Option<u64>,
@@ -59,11 +59,11 @@ async fn follow(
     Ok(())
 }
 
-/// Where a look goes on.
+/// Polling state: the next page, and the items seen so far.
 #[derive(Debug, Default)]
 struct Place {
     page_token: String,
-    /// What the look before this one found, with the attempts so far: an item that comes back is new.
+    /// Items found by the previous poll, keyed by number and attempts, so that a requeued item counts as new.
     before: HashSet<(u64, u32)>,
     found: HashSet<(u64, u32)>,
 }
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(news(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
         assert_eq!(news(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
         assert_eq!(news(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
-        // One look at two pages, and one that finds something before them.
+        // A poll of two pages, then a poll that finds a new item ahead of the known ones.
         assert_eq!(news(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
         assert_eq!(news(&[(5, 0)], ""), (vec![5], String::new()));
         assert_eq!(news(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));

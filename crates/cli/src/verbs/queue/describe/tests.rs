@@ -186,7 +186,7 @@ worker-2  12      2023-11-14T22:13:27Z
 fn statistics_are_an_object_for_programs() {
     let mut fields = stats_fields(&response());
     let all = fields.as_object_mut().expect("an object");
-    // Those of the queue are as its own.
+    // The statistics include all of the queue's own fields, unchanged.
     for (name, value) in queue_fields(&queue()) {
         assert_eq!(all.remove(&name), Some(value), "{name}");
     }

@@ -4,7 +4,7 @@ use conclave_types::limits::MAX_ITEM_BYTES;
 
 use super::*;
 
-/// Seconds after 2023-11-14T22:13:20Z.
+/// Returns the timestamp that is `seconds` after 2023-11-14T22:13:20Z.
 fn at(seconds: u64) -> Option<Timestamp> {
     Some(timestamp(Moment((1_700_000_000 + seconds) * 1_000)))
 }
