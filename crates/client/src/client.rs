@@ -1,4 +1,4 @@
-//! One connection to a gateway, with one token: unary calls, and streams of events.
+//! An authenticated connection to a gateway, for unary calls and event streams.
 
 use std::time::Duration;
 
@@ -15,16 +15,17 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::{ClientError, EventStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Keepalive. A machine that is gone does not close its connections; they count as lost after both times together.
+/// HTTP/2 keepalive. A crashed machine does not close its connections, so one counts as lost after the interval plus
+/// the timeout.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Room for many replies in flight; the defaults of HTTP/2 hold 64 KiB.
+/// Flow-control windows large enough for many replies in flight; the HTTP/2 default is 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
-/// Most bytes of one answer or session frame. Those of this version have at most 4 MiB.
+/// Maximum size of one response or session frame. Servers of this version send at most 4 MiB.
 pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 
-/// A connection that is made again when it is lost. Cheap to clone; clones share it.
+/// A connection to a gateway that reconnects automatically. Clones are cheap and share the connection.
 #[derive(Debug, Clone)]
 pub struct Client {
     channel: Channel,
@@ -38,7 +39,7 @@ impl Client {
         Client::connect_over(&Network::System, address, token).await
     }
 
-    /// Connects by another network than the system's.
+    /// Connects over the given network instead of the system's.
     pub async fn connect_over(network: &Network, address: &str, token: &str) -> Result<Client, ClientError> {
         let invalid = |what: &str| ClientError::new(Code::InvalidArgument, None, what);
         let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
@@ -70,7 +71,7 @@ impl Client {
 
     fn identify(&self, request_id: &mut String) {
         let mut random = [0; 16];
-        // A write without an id is as good as before, so a lack of random bytes does not refuse it.
+        // If no random bytes are available, send the write without an id instead of failing it.
         if self.gives_request_ids && request_id.is_empty() && getrandom::fill(&mut random).is_ok() {
             *request_id = random.iter().map(|byte| format!("{byte:02x}")).collect();
         }
@@ -86,7 +87,7 @@ impl Client {
         request
     }
 
-    /// Makes any unary call; the methods by name do the same.
+    /// Makes any unary call. The named methods are wrappers around this one.
     pub async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
         if let Some(request_id) = request.request_id_mut() {
             self.identify(request_id);
@@ -110,7 +111,7 @@ impl Client {
 
 macro_rules! unary_methods {
     ($($method:ident($request:ident) -> $response:ident;)*) => {
-        /// One method for each unary call. The comments in `proto/conclave/v1` say what each does and how it fails.
+        /// One method for each unary call. See `proto/conclave/v1` for their behaviour and errors.
         impl Client {
             $(pub async fn $method(&self, request: v1::$request) -> Result<v1::$response, ClientError> {
                 self.call(request).await
@@ -134,7 +135,7 @@ macro_rules! stream_methods {
 
 conclave_proto::for_each_stream!(stream_methods);
 
-/// An error and its causes on one line; the outermost alone says "transport error".
+/// Formats an error with all its causes on one line, because the outermost error only says "transport error".
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

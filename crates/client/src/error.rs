@@ -1,4 +1,4 @@
-//! What a call or a frame failed with.
+//! The error type for failed calls and session frames.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,18 +8,18 @@ use conclave_proto::status::{metadata_of, metadata_of_frame, reason_of, reason_o
 use conclave_proto::v1::ErrorReason;
 use tonic::{Code, Status};
 
-/// A refusal or a failure, as the cluster or the connection reported it.
+/// An error reported by the cluster or by the connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{code:?}: {message}")]
 pub struct ClientError {
     pub code: Code,
-    /// None when it is not the cluster that speaks: a lost connection, a foreign address.
+    /// `None` if the error does not come from Conclave, for example a lost connection or another server at the address.
     pub reason: Option<ErrorReason>,
-    /// For people; its wording may change.
+    /// Human-readable description; its wording may change.
     pub message: String,
-    /// As `error_reason.proto` lists it for the reason.
+    /// Error details, with the keys that `error_reason.proto` lists for the reason.
     pub metadata: BTreeMap<String, String>,
-    /// How long the cluster asks to wait before trying again.
+    /// Delay that the cluster requests before a retry.
     pub retry_after: Option<Duration>,
 }
 
@@ -28,18 +28,19 @@ impl ClientError {
         ClientError { code, reason, message: message.into(), metadata: BTreeMap::new(), retry_after: None }
     }
 
-    /// The session has ended, by its owner or because it could not be resumed.
+    /// Error for a session that the application closed or that could not be resumed.
     pub(crate) fn closed() -> Self {
         ClientError::new(Code::Cancelled, None, "the session is closed")
     }
 
-    /// The frame may or may not have had its effect: its session ended with this before the reply came.
+    /// Error for a frame that may or may not have been applied, because the session ended with `ended` before the reply
+    /// arrived.
     pub(crate) fn outcome_unknown(ended: &ClientError) -> Self {
         let message = format!("the session ended before the reply came: {ended}");
         ClientError::new(Code::Unavailable, Some(ErrorReason::OutcomeUnknown), message)
     }
 
-    /// Whether a stream that ended with this may be taken up again. What the cluster refuses for good stays refused.
+    /// True if the error is transient, so that the stream can be resumed. Permanent rejections return false.
     pub(crate) fn is_loss(&self) -> bool {
         match self.reason {
             Some(ErrorReason::Overloaded | ErrorReason::StaleEpoch) => true,

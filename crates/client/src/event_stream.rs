@@ -1,4 +1,4 @@
-//! Server streams of events: what a session's subscriptions send, for programs that want nothing else.
+//! Server streams of events. They carry the same events as session subscriptions, for programs that need no session.
 //!
 //! ```text
 //! open ──lost──► lost ──opened again after the cursor──► open …
@@ -6,8 +6,8 @@
 //!   └──────► ended ◄┘
 //! ```
 //!
-//! A stream knows its cursor. One that is [`EventStream::reconnecting`] takes itself up again after it, so that its
-//! reader sees every event once and in order, whichever gateways come and go.
+//! A stream tracks its cursor, the last revision received. With [`EventStream::reconnecting`] it resumes after that
+//! cursor, so the reader sees every event once and in order even if gateways fail.
 
 use std::time::Duration;
 
@@ -21,23 +21,23 @@ use crate::{Client, ClientError, Update, UpdateKind};
 
 /// A request for a stream of events.
 pub trait StreamRequest: Call + Clone {
-    /// None for an element of a later version that holds nothing this one knows.
+    /// Converts a stream element to an update; `None` for an element kind that only a later version knows.
     #[doc(hidden)]
     fn update(element: Self::Response) -> Option<Update>;
 }
 
-/// A request whose stream misses nothing when it is lost and asked for again. Ephemeral messages are not among them:
-/// what is sent while nobody listens is gone.
+/// A request whose stream can be reopened without missing events. Ephemeral messages do not qualify, because messages
+/// sent while the client is disconnected are lost.
 pub trait Resumable: StreamRequest {}
 
-/// A stream of events. Dropping it ends it.
+/// A stream of events. Dropping it cancels the call.
 #[derive(Debug)]
 pub struct EventStream<R: StreamRequest> {
     client: Client,
     request: R,
     state: State<R::Response>,
     cursor: u64,
-    /// None: a loss ends it.
+    /// Reconnection state; `None` if a lost connection ends the stream.
     attempts: Option<Attempts>,
 }
 
@@ -46,30 +46,30 @@ enum State<E> {
     Open {
         // In a box, because it is many times larger than the other states.
         stream: Box<Streaming<E>>,
-        /// Whether anything came on it.
+        /// True once any element has arrived on this stream.
         heard: bool,
     },
     Lost {
         try_at: Instant,
     },
-    /// The cluster may open the stream later. The reader gets this error, unless the stream is reconnecting.
+    /// Opening failed with a transient error. The reader gets this error unless the stream is reconnecting.
     Refused(ClientError),
     Ended,
 }
 
 impl<R: StreamRequest> EventStream<R> {
-    /// Opens any stream; the methods of [`Client`] do the same.
+    /// Opens any event stream. The named methods of [`Client`] are wrappers around this one.
     pub async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
-            // Without a reason the connection has failed.
+            // An error without a reason is a connection failure, which is returned immediately.
             Err(error) if error.reason.is_some() && error.is_loss() => State::Refused(error),
             Err(error) => return Err(error),
         };
         Ok(EventStream { client: client.clone(), request, state, cursor: 0, attempts: None })
     }
 
-    /// The next element; none after the end, which an error is too. May be dropped while it waits: nothing is lost.
+    /// Returns the next element, or `None` after the stream has ended or returned an error. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Update, ClientError>> {
         loop {
             let failed = match &mut self.state {
@@ -79,7 +79,7 @@ impl<R: StreamRequest> EventStream<R> {
                         *heard = true;
                         let Some(update) = R::update(element) else { continue };
                         self.cursor = self.cursor.max(update.revision);
-                        // An empty batch keeps an idle stream open.
+                        // Skip empty batches, which are keepalives on an idle stream.
                         if matches!(&update.kind, UpdateKind::Events(batch) if batch.is_empty()) {
                             continue;
                         }
@@ -109,7 +109,7 @@ impl<R: StreamRequest> EventStream<R> {
         }
     }
 
-    /// The newest revision that an element carried: where another stream may go on. 0 before the first.
+    /// Returns the highest revision received, from which another stream can resume. 0 before the first element.
     pub fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -125,7 +125,7 @@ impl<R: StreamRequest> EventStream<R> {
         Ok(Box::new(opened?))
     }
 
-    /// Decides whether to try again; gives the error back if not.
+    /// Schedules a reconnect after `error`, or ends the stream and returns the error.
     fn lose(&mut self, error: ClientError) -> Option<ClientError> {
         let heard = matches!(self.state, State::Open { heard: true, .. });
         let Some(attempts) = self.attempts.as_mut().filter(|_| error.is_loss()) else {
@@ -146,8 +146,8 @@ impl<R: StreamRequest> EventStream<R> {
 }
 
 impl<R: Resumable> EventStream<R> {
-    /// Takes the stream up again after its cursor when it is lost, for as long as `limit` after each loss; what the
-    /// cluster refuses for good still ends it. Events come once and in order; `Live` comes again.
+    /// Makes the stream resume after its cursor when it is lost, retrying for up to `limit` after each loss. Permanent
+    /// errors still end it. Events arrive once and in order; `Live` is repeated after each reconnect.
     pub fn reconnecting(mut self, limit: Duration) -> Self {
         self.attempts = Some(Attempts::new(limit));
         self
@@ -174,9 +174,9 @@ conclave_proto::for_each_stream!(stream_requests);
 impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}
 impl Resumable for OpenDocumentRequest {}
-/// Begins again with what the consumer holds, so a delivery may come twice, with the same attempt. If the connection
-/// between client and gateway broke, the deliveries have failed instead, and their items come again as a further
-/// attempt.
+/// A resumed stream first resends the deliveries that the consumer holds, so a delivery may arrive twice with the same
+/// attempt number. If the connection between client and gateway broke, those deliveries have failed instead, and their
+/// items arrive as a new attempt.
 impl Resumable for ConsumeItemsRequest {}
-/// Begins again with a snapshot.
+/// A resumed stream starts with a new snapshot.
 impl Resumable for WatchParticipantsRequest {}

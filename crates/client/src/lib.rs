@@ -1,13 +1,13 @@
-//! The Rust client: unary calls, streams of events, and resumable sessions.
+//! The Rust client: unary calls, event streams and resumable sessions.
 //!
-//! [`Client`] is one connection with one token: it makes unary calls and opens [`EventStream`]s. [`Session`] is an
-//! ordered stream in one room that survives the loss of hosts, gateways and connections: it keeps the newest resume
-//! token, the frames that are not answered, its subscriptions with their cursors and its participant, and sends them
-//! again. That is the whole contract between a client and the cluster; nothing here knows shards, leaders or retries of
-//! hosts, which are the gateway's affair.
+//! [`Client`] is one connection with one token. It makes unary calls and opens [`EventStream`]s. [`Session`] is an
+//! ordered stream in one room that survives the loss of hosts, gateways and connections. It keeps the newest resume
+//! token, the unanswered frames, its subscriptions with their cursors, and its participant, and resends them after
+//! reconnecting. The client needs to do nothing more: shards, leaders and retries against hosts are handled by the
+//! gateway.
 //!
-//! Start with [`Session`]; what it owes and is owed stands in `session/window.rs`, what it listens to in
-//! `session/subscription.rs`, its life in `session/driver.rs`.
+//! Start with [`Session`]. Its in-flight frames are in `session/window.rs`, its subscriptions in
+//! `session/subscription.rs`, and its reconnect loop in `session/driver.rs`.
 
 mod client;
 mod error;

@@ -1,19 +1,19 @@
-//! How long to stay away from a cluster that was lost, and when to give up.
+//! Exponential backoff and time limit for reconnecting to the cluster.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Waits between attempts: from, to. Each is doubled and spread by half.
+/// Initial and maximum backoff. The backoff doubles after each attempt and gets ±50% jitter.
 const WAIT: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
-/// One attempt; the gateway itself looks for a leader for 10 s.
+/// Timeout of one attempt; longer than the 10 s that the gateway spends looking for a leader.
 const ATTEMPT: Duration = Duration::from_secs(12);
 
-/// The attempts since the cluster was last heard of.
+/// Backoff state of the reconnect attempts since the last contact with the cluster.
 #[derive(Debug, Clone)]
 pub struct Attempts {
-    /// How long they go on.
+    /// Total time for which to keep trying.
     limit: Duration,
     give_up_at: Instant,
     wait: Duration,
@@ -24,7 +24,7 @@ impl Attempts {
         Attempts { limit, give_up_at: Instant::now() + limit, wait: WAIT.0 }
     }
 
-    /// Begins again: the cluster was there until now.
+    /// Resets the backoff and the time limit after a successful contact with the cluster.
     pub fn restart(&mut self) {
         *self = Attempts::new(self.limit);
     }
@@ -33,12 +33,12 @@ impl Attempts {
         Instant::now() >= self.give_up_at
     }
 
-    /// When an attempt that begins now counts as failed.
+    /// Returns the deadline of an attempt that starts now.
     pub fn deadline(&self) -> Instant {
         self.give_up_at.min(Instant::now() + ATTEMPT)
     }
 
-    /// When to try again: after what the cluster asks for, and no sooner than is polite.
+    /// Returns the time of the next attempt, using the longer of the backoff and the delay that the cluster requested.
     pub fn next(&mut self, asked: Option<Duration>) -> Instant {
         let pause = asked.unwrap_or_default().max(spread(self.wait));
         self.wait = (self.wait * 2).min(WAIT.1);
@@ -46,7 +46,8 @@ impl Attempts {
     }
 }
 
-/// Half of the wait to one and a half of it, so that those who were lost together do not come back together.
+/// Returns a random duration between 0.5 and 1.5 times `wait`, so that clients that were disconnected together do not
+/// reconnect together.
 fn spread(wait: Duration) -> Duration {
     let random = RandomState::new().hash_one(0) % 1_000;
     wait / 2 + wait.mul_f64(random as f64 / 1_000.0)

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! opening ──Welcome──► attached ──stream lost, GoAway──► reconnecting ──Welcome──► attached …
-//!    │                    │                                   │ time limit, or refused for good
+//!    │                    │                                   │ time limit, or permanent error
 //!    └────────────────────┴──────────────► closed ◄───────────┘
 //! ```
 //!
-//! Calling a method puts its frame in line at once, in the order of the calls; the future that it returns is the reply
-//! and may be awaited late, in any order, or dropped.
+//! Calling a method queues its frame immediately, so frames are sent in call order. The returned future resolves to the
+//! reply, and may be awaited later, in any order, or dropped.
 
 mod codec;
 mod driver;
@@ -39,14 +39,14 @@ use shared::{Purpose, Shared, Waiting};
 pub use subscription::Subscription;
 use window::{FrameClass, Full, WindowLimits};
 
-/// Room in a frame for what surrounds its body: two numbers and their tags.
+/// Bytes reserved for a frame's envelope: the `sequence` and `acknowledged` fields with their tags.
 const ENVELOPE_BYTES: usize = 32;
 
 #[derive(Debug, Clone)]
 pub struct SessionOptions {
-    /// How long a lost session is tried to be taken up again before its frames fail. Default 30 s.
+    /// Time for which the session tries to reconnect before its pending frames fail. Default 30 s.
     pub reconnect_for: Duration,
-    /// Durable frames in flight: 1 to 1,024, and never more than the cluster says. Default 1,024.
+    /// Maximum number of durable frames in flight: 1 to 1,024, further capped by the cluster's limit. Default 1,024.
     pub window: usize,
 }
 
@@ -77,8 +77,8 @@ impl<T: FromResponse> Future for Reply<T> {
     type Output = Result<T, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Does not use up tokio's budget for a task. With it, a program that waits for thousands of replies at once would
-        // poll all of them again for every 128 that have arrived.
+        // Bypass tokio's cooperative budget. Otherwise a program that awaits thousands of replies at once would poll
+        // all of them again for every 128 that have arrived.
         let receiver = std::pin::pin!(unconstrained(&mut self.receiver));
         receiver.poll(context).map(|received| {
             let response = received.map_err(|_| ClientError::closed())??;
@@ -102,13 +102,13 @@ impl FromResponse for Subscribed {
 
 macro_rules! frame_methods {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        /// One method for each frame. The comments in `proto/conclave/v1` say what each does and how it fails.
+        /// One method for each frame. See `proto/conclave/v1` for their behaviour and errors.
         ///
-        /// - Writes are durable: applied once and in order, whatever happens to connections.
-        /// - A receive that is sent again after a loss returns the deliveries of its first attempt while they are leased.
-        /// - A loss may repeat awareness and ephemeral messages.
-        /// - `attach_participant` attaches the session's one participant, or changes its role and attributes. The session
-        ///   attaches it again after every loss and renews its lease; see [`Session::detached`].
+        /// - Writes are durable: applied once and in order, even if connections fail.
+        /// - A receive that is resent after a reconnect returns its original deliveries while they are leased.
+        /// - A reconnect may duplicate awareness and ephemeral messages.
+        /// - `attach_participant` attaches the session's one participant, or changes its role and attributes. The
+        ///   session reattaches the participant after every reconnect and renews its lease; see [`Session::detached`].
         impl Session {
             $(pub fn $method(&self, request: $request) -> Reply<$response> {
                 self.call(request)
@@ -145,16 +145,17 @@ impl Session {
         Ok(session)
     }
 
-    /// Waits until the participant could not be attached again after a loss, or the session is over, and says why.
+    /// Waits until reattaching the participant fails or the session ends, and returns the reason.
     pub async fn detached(&self) -> ClientError {
         self.shared.until_detached().await
     }
 
-    /// Follows a resource, as `Subscribe` in `proto/conclave/v1/session.proto` lists them. Resumed after its cursor for as
-    /// long as the session is; what the session itself does is not sent to it. Returns once the host has begun.
+    /// Subscribes to one of the resources listed for `Subscribe` in `proto/conclave/v1/session.proto`, and returns once
+    /// the host confirms. The subscription resumes after its cursor whenever the session resumes. It does not receive
+    /// the session's own writes.
     ///
-    /// A subscription that is not read stops its session after 64 updates, replies too: read it in another task than the
-    /// one that waits for replies.
+    /// After 64 unread updates the whole session stalls, including replies. Read the subscription in a different task
+    /// from the one that awaits replies.
     pub async fn subscribe(&self, request: Subscribe) -> Result<Subscription, ClientError> {
         let (number, updates) = self.shared.add_subscription(request.clone())?;
         let subscription = Subscription::new(self.shared.clone(), number, updates);
@@ -170,33 +171,32 @@ impl Session {
         }
     }
 
-    /// Waits until a frame given now would be sent without waiting for replies. A caller that has more to send than
-    /// fits in flight calls this before each frame; frames given beyond it queue up, and far beyond it are refused.
+    /// Waits until the window has room, so that a new frame would be sent immediately. Call this before each frame when
+    /// sending more than fits in flight. Frames beyond the window are queued, and rejected once that queue is full.
     pub async fn ready(&self) {
         self.shared.ready().await;
     }
 
-    /// The room's uid, as the last Welcome said.
+    /// Returns the room's uid from the latest Welcome.
     pub fn room_uid(&self) -> String {
         self.shared.room_uid()
     }
 
-    /// How often the session was taken up again after a loss.
+    /// Returns the number of times the session has resumed after losing its stream.
     pub fn resumes(&self) -> u64 {
         self.shared.resumes()
     }
 
-    /// Waits for the replies that are still due, tells the cluster that they arrived, and ends the stream; subscriptions
-    /// end at once.
+    /// Waits for the outstanding replies, acknowledges them, and ends the stream. Subscriptions end immediately.
     pub async fn close(mut self) {
         self.shared.close();
         if let Some(driver) = self.driver.take() {
-            // A driver that was cancelled with its runtime has nothing left to wait for.
+            // A join error means that the runtime cancelled the driver, so there is nothing left to wait for.
             let _ = driver.await;
         }
     }
 
-    /// Sends any frame; the methods by name do the same.
+    /// Sends any frame. The named methods are wrappers around this one.
     pub fn call<R: Framed>(&self, request: R) -> Reply<R::Response> {
         let class = if R::METHOD.kind == Kind::Write { FrameClass::Durable } else { FrameClass::Transient };
         let body = request.into_body();
@@ -209,7 +209,8 @@ impl Session {
         })
     }
 
-    /// Puts a frame in line. Its encoded form, which it has before it gets a sequence, may be a part of its purpose.
+    /// Encodes and queues a frame. `purpose` receives the encoded frame, without a sequence, so that it can be kept for
+    /// resending.
     fn put<T>(&self, class: FrameClass, frame: ClientFrame, purpose: impl FnOnce(&Bytes) -> Purpose) -> Reply<T> {
         let (reply, receiver) = oneshot::channel();
         let size = frame.encoded_len() + ENVELOPE_BYTES;
@@ -229,14 +230,14 @@ impl Drop for Session {
     fn drop(&mut self) {
         if let Some(driver) = self.driver.take() {
             driver.abort();
-            // Ends the stream's other half, which the connection would keep.
+            // Reset the sending half of the stream, which the connection would otherwise keep open.
             self.shared.break_off();
         }
     }
 }
 
 fn refuse(reply: ReplySender, error: ClientError) {
-    // Nobody may be waiting any more, which is the caller's right.
+    // The caller may have dropped the reply future, which is allowed.
     let _ = reply.send(Err(error));
 }
 

@@ -1,4 +1,4 @@
-//! What subscriptions and streams of events hand out.
+//! The element type of subscriptions and event streams.
 
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1::{Gap, Live};
@@ -6,17 +6,17 @@ use conclave_proto::v1::{Gap, Live};
 /// One element of a subscription or a stream of events.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Update {
-    /// The cursor after this element: all events up to this room revision were handed out. 0 while that cannot be said.
+    /// Resume cursor: all events up to this room revision have been delivered. 0 while no such revision is known.
     pub revision: u64,
     pub kind: UpdateKind,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum UpdateKind {
-    /// Still encoded; [`EventBatch::events`] decodes.
+    /// A batch of encoded events; decode it with [`EventBatch::events`].
     Events(EventBatch),
-    /// Something that cannot be had any more: said, never passed over.
+    /// Reports events that are no longer available. Events are never skipped silently.
     Gap(Gap),
-    /// Caught up: what follows is new. Comes again after a reconnection.
+    /// The stream has caught up, and later events are live. Repeated after each reconnect.
     Live(Live),
 }

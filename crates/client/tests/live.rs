@@ -1,4 +1,4 @@
-//! Subscriptions, participants and streams of events against a gateway that says exactly what a test wants.
+//! Tests subscriptions, participants and event streams against a scripted gateway.
 
 #[path = "support/script.rs"]
 mod script;
@@ -14,11 +14,11 @@ use futures::FutureExt;
 use script::{Attachment, Gateway, batch};
 use tonic::{Code, Status};
 
-/// Longest any test waits for a condition.
+/// Timeout for any condition that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Time enough for three pings of a participant with this lease, and far below that of a session without.
+/// A short participant lease, so that the session pings far more often than it would without a participant.
 const LEASE: Duration = Duration::from_millis(60);
-/// What fits into a subscription's buffer.
+/// Capacity of a subscription's buffer.
 const BUFFERED: u64 = 64;
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
@@ -31,7 +31,7 @@ async fn open(gateway: &mut Gateway) -> (Session, Attachment) {
     (session.expect("a session"), attachment)
 }
 
-/// Subscribes to a resource, which the gateway takes.
+/// Subscribes to a resource and makes the gateway confirm.
 async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &str) -> Subscription {
     let request = Subscribe { resource: resource.to_owned(), ..Default::default() };
     let answered = async {
@@ -42,7 +42,7 @@ async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &st
     subscription.expect("a subscription")
 }
 
-/// Attaches a participant, which the gateway takes.
+/// Attaches a participant and makes the gateway confirm.
 async fn attach(session: &Session, attachment: &mut Attachment, role: &str) {
     let request = v1::AttachParticipantRequest { role: role.to_owned(), ..Default::default() };
     let reply = session.attach_participant(request);
@@ -139,7 +139,7 @@ async fn credit_is_given_at_once_and_again_with_the_subscription() {
 async fn a_stream_that_is_left_for_another_is_broken_off_and_the_last_is_ended() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
-    // Its end is announced, and comes for the client's half when it does.
+    // The gateway ends its half of the stream while the client's half is still open.
     first.close().await;
     let mut second = gateway.welcome().await;
     assert!(!first.ended().await, "the session goes on");
@@ -185,7 +185,7 @@ async fn a_reader_that_does_not_read_does_not_keep_a_session_from_closing() {
     }
     attachment.say(asked.sequence, 0, Body::PostMessage(v1::PostMessageResponse::default())).await;
     let served = async {
-        // The last acknowledgement, then the end of the client's half.
+        // The client sends the final acknowledgement and then ends its half of the stream.
         assert_eq!(attachment.next().await.acknowledged, asked.sequence);
         drop(attachment);
     };
@@ -291,10 +291,10 @@ async fn a_reconnecting_stream_goes_on_after_its_cursor() {
     let mut stream = stream.expect("a stream").reconnecting(PATIENCE);
     assert_eq!(first.request.after_revision, 2);
     first.elements.send(element(5)).await.expect("read");
-    // As on an idle stream.
+    // An empty batch, which an idle stream sends as a keepalive.
     let empty_batch = Some(v1::follow_messages_response::Body::EventBatch(Default::default()));
     first.elements.send(Ok(v1::FollowMessagesResponse { revision: 5, body: empty_batch })).await.expect("read");
-    // Nothing that it knows: the stream's cursor stays where it is.
+    // An element of an unknown kind must not advance the cursor.
     first.elements.send(Ok(v1::FollowMessagesResponse { revision: 8, body: None })).await.expect("read");
     first.elements.send(Err(ApiError::draining().into())).await.expect("read");
     let told = in_time(stream.next()).await.expect("an update").expect("no error");

@@ -1,4 +1,4 @@
-//! The client's session against hosts that are lost.
+//! Tests the client's session against host failures.
 
 #[path = "support/cluster.rs"]
 #[expect(dead_code, reason = "shared with the gateway's tests, which use the rest")]
@@ -94,7 +94,7 @@ async fn a_superseded_session_is_not_taken_up_again() {
     cluster.attach_elsewhere();
     host.kill().await;
     host.restart(&cluster);
-    // It was applied, and nobody said so.
+    // The frame was applied, but its reply never arrived.
     let error = in_time(reply).await.unwrap_err();
     assert_eq!((error.code, error.reason), (Code::Unavailable, Some(ErrorReason::OutcomeUnknown)), "{error}");
     let later = in_time(session.send_items(send(body(1)))).await.unwrap_err();

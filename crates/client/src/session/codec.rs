@@ -1,7 +1,8 @@
-//! Frames on the stream.
+//! Encodes and decodes session frames for tonic.
 //!
-//! A frame's body is encoded once, when the caller hands it over; its two numbers are written before it each time it is
-//! sent, since `acknowledged` moves on. Concatenated protobuf fields are one message.
+//! A frame's body is encoded once, when the caller submits it. `sequence` and `acknowledged` are prepended each time
+//! the frame is sent, because `acknowledged` keeps advancing. This works because concatenated protobuf fields form one
+//! message.
 
 use bytes::BufMut;
 use conclave_proto::v1::ServerFrame;
@@ -12,14 +13,16 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 
 use super::window::Outgoing;
 
-/// Many small frames share a buffer; idle sessions are many, so it starts small.
+/// Initial buffer size and yield threshold. Many small frames share one buffer, which starts small because there may be
+/// many idle sessions.
 const BUFFERS: (usize, usize) = (2 << 10, 32 << 10);
 
-/// What is put on a stream.
+/// An item for the stream's encoder.
 #[derive(Debug)]
 pub enum Sent {
     Frame(Outgoing),
-    /// The session goes on with another stream: this one is broken off. To end it would say that the client leaves.
+    /// Resets this stream, because the session continues on another one. A clean end would mean that the client is
+    /// leaving.
     Abandoned,
 }
 

@@ -1,4 +1,4 @@
-//! The life of a session: attach, read replies and events, lose the stream, attach again.
+//! The background task of a session: connects, reads replies and events, and reconnects when the stream is lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,21 +19,21 @@ use crate::reconnect::Attempts;
 use crate::{Client, ClientError, Update, UpdateKind};
 
 const CONNECT: PathAndQuery = PathAndQuery::from_static("/conclave.v1.SessionService/Connect");
-/// Trailer with the newest resume token when a gateway gives a stream up.
+/// Trailer in which a gateway returns the newest resume token when it ends a stream.
 const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
-/// Silence after which a stream counts as lost.
+/// Time without any incoming frame after which a stream counts as lost.
 const MAX_SILENCE: Duration = Duration::from_secs(45);
 
-/// How a stream ended.
+/// The reason a stream ended.
 enum Ended {
-    /// The host or gateway closed it properly, which it does after the client did.
+    /// The host or gateway closed the stream cleanly, which it does after the client has closed its half.
     Closed,
     Failed(ClientError),
-    /// It was announced; come back after this time.
+    /// The server sent GoAway; reconnect after this delay.
     Announced(Duration),
 }
 
-/// Runs the session until it is closed, refused for good, or cannot be taken up again in time.
+/// Runs the session until it is closed, fails permanently, or cannot reconnect in time.
 pub async fn run(
     shared: Arc<Shared>,
     client: Client,
@@ -95,7 +95,7 @@ async fn attach(shared: &Arc<Shared>, client: &Client, room: &str) -> Result<Str
     Ok(stream)
 }
 
-/// Signs of life: when to ask for one, and when the last was heard.
+/// Keepalive state: the ping timer and the time of the last incoming frame.
 struct Pulse {
     every: Duration,
     ticks: Interval,
@@ -105,7 +105,7 @@ struct Pulse {
 impl Pulse {
     fn new(every: Duration) -> Self {
         let mut ticks = tokio::time::interval_at(Instant::now() + every, every);
-        // One ping after a pause says as much as many.
+        // After a pause, send one ping instead of one for every missed tick.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Pulse { every, ticks, heard: Instant::now() }
     }
@@ -123,7 +123,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     let mut pulse = Pulse::new(shared.pulse());
     loop {
         let frame = tokio::select! {
-            // A stream that always has something must not keep the pings from leaving.
+            // Check the timer first, so that a busy stream cannot starve the pings.
             biased;
             _ = pulse.ticks.tick() => {
                 if pulse.heard.elapsed() >= MAX_SILENCE {
@@ -154,29 +154,29 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     }
 }
 
-/// Reads nothing until the reader of a full subscription has taken an update, has gone, or the session is to end.
-/// Pings go on meanwhile: a slow reader is alive.
+/// Pauses reading until a full subscription has room, its reader is dropped, or the session is closing. Pings continue
+/// meanwhile, because a slow client is still alive.
 async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Pulse) {
     let taken = overflow.reader.send(overflow.told);
     let closing = shared.until_closing();
     tokio::pin!(taken, closing);
     loop {
         tokio::select! {
-            // What was sent to a reader that has gone is nobody's.
+            // A send error means that the reader was dropped, so the update can be discarded.
             _ = &mut taken => break,
             () = &mut closing => break,
             _ = pulse.ticks.tick() => shared.ping(),
         }
     }
-    // What came meanwhile was not listened for.
+    // The stream was not read during the wait, so that time does not count as silence.
     pulse.heard = Instant::now();
 }
 
-/// What a frame was.
+/// Result of handling one incoming frame.
 enum Taken {
     Event,
     Answer,
-    /// The stream is about to end; come back after this time.
+    /// The stream is about to end; reconnect after this delay.
     Farewell(Duration),
     Overflow(Overflow),
 }

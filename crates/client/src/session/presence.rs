@@ -1,4 +1,4 @@
-//! The participant that a session attached, so that it is attached again after a loss and kept while the client lives.
+//! Tracks a session's participant, so that the session can reattach it after a reconnect and renew its lease.
 
 use std::time::Duration;
 
@@ -8,43 +8,43 @@ use conclave_proto::v1::{AttachParticipantResponse, ErrorReason};
 
 use crate::ClientError;
 
-/// Signs of life in one lease: two may be lost.
+/// Number of pings per lease period, so that two may be lost.
 const SIGNS_PER_LEASE: u32 = 3;
 
 #[derive(Debug, Default)]
 pub struct Presence {
     attached: Option<Attached>,
-    /// Frames in the window that attach or detach: what they bring about is not known yet.
+    /// Number of attach or detach frames that have no reply yet.
     changes: usize,
-    /// Why the participant is not attached any more, if nobody asked for that.
+    /// The error that detached the participant, if the application did not request the detach.
     lost: Option<ClientError>,
 }
 
 #[derive(Debug)]
 struct Attached {
-    /// The frame that attached it, without a sequence.
+    /// The encoded frame that attached the participant, without a sequence.
     frame: Bytes,
     name: String,
     lease: Option<Duration>,
 }
 
-/// What a frame in the window does to the participant.
+/// The change that an in-flight frame makes to the participant.
 #[derive(Debug)]
 pub enum Change {
-    /// By this frame.
+    /// Attaches the participant; holds the encoded frame.
     Attach(Bytes),
-    /// Of this name.
+    /// Detaches the participant with this name.
     Detach(String),
 }
 
 impl Presence {
-    /// Notes that a frame is on its way.
+    /// Records that an attach or detach frame is in flight.
     pub fn ask(&mut self) {
         self.changes += 1;
     }
 
-    /// Takes the answer to a change. Returns a frame to send after all: the one that attached the participant as it is,
-    /// because the one that was to change it has failed and may have been sent again in its place.
+    /// Handles the reply to an attach or detach. If an attach failed, returns the last successful attach frame for
+    /// resending, because the failed frame may have been sent in its place after a reconnect.
     pub fn answered(&mut self, change: Change, result: &Result<Response, ClientError>) -> Option<Bytes> {
         self.changes -= 1;
         match (change, result) {
@@ -65,7 +65,7 @@ impl Presence {
         }
     }
 
-    /// The participant could not be attached again.
+    /// Records that reattaching the participant failed.
     pub fn lose(&mut self, why: ClientError) {
         self.attached = None;
         self.lost = Some(why);
@@ -75,13 +75,13 @@ impl Presence {
         self.lost.as_ref()
     }
 
-    /// The frame that attaches the participant at a gateway which does not know it. None while a frame that changes it
-    /// is in the window, which is newer.
+    /// Returns the frame that reattaches the participant at a new gateway. `None` while a newer attach or detach is in
+    /// flight.
     pub fn renewal(&self) -> Option<Bytes> {
         self.attached.as_ref().filter(|_| self.changes == 0).map(|attached| attached.frame.clone())
     }
 
-    /// How often the participant's lease needs a sign of life.
+    /// Returns the ping interval that keeps the participant's lease alive.
     pub fn pulse(&self) -> Option<Duration> {
         Some(self.attached.as_ref()?.lease? / SIGNS_PER_LEASE)
     }

@@ -1,11 +1,11 @@
-//! What a session's owner, its driver and its stream's encoder share.
+//! State shared by the `Session` handle, its driver task and its stream's encoder.
 //!
-//! The encoder takes frames out ([`FrameStream`], polled by the connection), the driver puts replies and events in. A
-//! lock is held for a few instructions and never across an await.
+//! The encoder takes frames out ([`FrameStream`], polled by the connection), and the driver puts replies and events in.
+//! The lock is held only briefly and never across an await.
 //!
-//! On a new stream leave, in this order: the participant and the subscriptions, which a gateway may not know; the frames
-//! without a reply that an earlier one carried; then what is new. So a reply comes behind the events before it, also after
-//! a loss.
+//! A new stream sends, in this order: the participant and the subscriptions, which the gateway may not know; the
+//! unanswered frames of earlier streams; then new frames. A reply therefore follows the events that preceded it, even
+//! after a reconnect.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -29,10 +29,10 @@ use super::window::{FrameClass, Outgoing, Window, WindowLimits};
 use super::{ReplySender, refuse};
 use crate::ClientError;
 
-/// How often a quiet stream is asked for a sign of life.
+/// Interval between pings, unless a participant's lease needs a shorter one.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Who waits for a reply, and what else it brings about.
+/// The channel for a frame's reply, and the reply's effect on the session state.
 #[derive(Debug)]
 pub struct Waiting {
     pub reply: ReplySender,
@@ -41,18 +41,18 @@ pub struct Waiting {
 
 #[derive(Debug)]
 pub enum Purpose {
-    /// The caller alone cares.
+    /// The reply only goes to the caller.
     Ask,
-    /// It begins this subscription.
+    /// The reply starts the subscription with this number.
     Subscribe(u64),
-    /// It changes the session's participant.
+    /// The reply changes the session's participant.
     Present(Change),
 }
 
 #[derive(Debug)]
 pub struct Shared {
     state: Mutex<State>,
-    /// Frames may fit that did not before, or the session nears its end, or its participant is lost.
+    /// Notified when the window may have room, the session is closing or has ended, or its participant is lost.
     changed: Notify,
 }
 
@@ -62,21 +62,21 @@ struct State {
     limits: WindowLimits,
     subscriptions: Subscriptions,
     presence: Presence,
-    /// At most one ping.
+    /// The ping waiting to be sent, if any.
     ping: Option<Outgoing>,
-    /// Frames that want no reply, in their order. As many as there are subscriptions and a participant, and as many again
-    /// that end them.
+    /// Queue of frames that expect no reply. It holds about one frame per subscription and participant, plus one to end
+    /// each.
     asides: VecDeque<Bytes>,
-    /// The stream that may take frames; older ones find themselves outdated. None while there is none.
+    /// Number of the stream that may send frames; older streams are obsolete. `None` while disconnected.
     stream: Option<u64>,
     streams: u64,
     resumes: u64,
     encoder: Option<Waker>,
     resume_token: Bytes,
     room_uid: String,
-    /// The owner wants no more than the replies that are due.
+    /// True once the application has closed the session and only waits for outstanding replies.
     closing: bool,
-    /// Why the session is over.
+    /// The error that ended the session.
     over: Option<ClientError>,
 }
 
@@ -132,10 +132,10 @@ impl Shared {
         self.state.lock().subscriptions.remove(number);
     }
 
-    /// The reader of a subscription has gone.
+    /// Ends a subscription whose reader was dropped.
     pub fn unsubscribe(&self, number: u64) {
         let mut state = self.state.lock();
-        // A stream that is yet to be welcomed will not take the subscription up.
+        // Before Welcome, no Unsubscribe is needed: the new stream will not resubscribe.
         if let Some(frame) = state.subscriptions.abandon(number).filter(|_| state.stream.is_some()) {
             state.asides.push_back(frame);
             wake(state);
@@ -144,14 +144,14 @@ impl Shared {
 
     pub fn credit(&self, number: u64, events: u32) {
         let mut state = self.state.lock();
-        // A stream that is yet to be welcomed is told with the subscription.
+        // Before Welcome, no Credit frame is needed: the credit is sent with the resubscription.
         if let Some(frame) = state.subscriptions.credit(number, events).filter(|_| state.stream.is_some()) {
             state.asides.push_back(frame);
             wake(state);
         }
     }
 
-    /// Lets the replies come that are due, and nothing else.
+    /// Starts closing: drops all subscriptions and waits only for outstanding replies.
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closing = true;
@@ -168,20 +168,20 @@ impl Shared {
         self.state.lock().resumes
     }
 
-    /// Why the session is over, if not because its owner wanted it so.
+    /// Returns the error that ended the session, unless the application closed it.
     pub fn failure(&self) -> Option<ClientError> {
         let state = self.state.lock();
         state.over.clone().filter(|error| !state.closing && *error != ClientError::closed())
     }
 
-    /// Waits until the participant is lost or the session is over, and says why.
+    /// Waits until the participant is lost or the session ends, and returns the reason.
     pub async fn until_detached(&self) -> ClientError {
         self.until(|state| state.over.is_some() || state.presence.lost().is_some()).await;
         let state = self.state.lock();
         state.presence.lost().or(state.over.as_ref()).cloned().unwrap_or_else(ClientError::closed)
     }
 
-    /// Waits until the owner wants an end.
+    /// Waits until the session is closing or has ended.
     pub async fn until_closing(&self) {
         self.until(|state| state.closing || state.over.is_some()).await;
     }
@@ -197,9 +197,9 @@ impl Shared {
     }
 }
 
-/// What the driver does.
+/// Methods used by the driver task.
 impl Shared {
-    /// Begins a stream: the frames without a reply are in line again, held back until it is welcomed.
+    /// Starts a new stream. Unanswered frames are requeued, and held back until Welcome arrives.
     pub fn begin(self: &Arc<Self>, room: &str) -> FrameStream {
         let mut state = self.state.lock();
         state.streams += 1;
@@ -232,7 +232,7 @@ impl Shared {
         state.resume_token = welcome.resume_token;
         state.room_uid = welcome.room_uid;
         state.stream = Some(number);
-        // First the participant: a subscription to ephemeral messages looks for it.
+        // Reattach the participant first, because a subscription to ephemeral messages depends on it.
         let renewals = state.presence.renewal().into_iter().chain(state.subscriptions.renewals());
         state.asides = renewals.collect();
         wake(state);
@@ -265,23 +265,23 @@ impl Shared {
         }
     }
 
-    /// Hands an update to the reader of a subscription, and gives it back if there is no room.
+    /// Passes an update to a subscription's reader, or returns it if the reader's buffer is full.
     pub fn hand(&self, subscription: u64, told: Told) -> Option<Overflow> {
         self.state.lock().subscriptions.hand(subscription, told)
     }
 
-    /// The participant could not be attached again.
+    /// Records that reattaching the participant failed.
     pub fn lose_participant(&self, why: ClientError) {
         self.state.lock().presence.lose(why);
         self.changed.notify_waiters();
     }
 
-    /// How often the stream needs a sign of life.
+    /// Returns the current ping interval.
     pub fn pulse(&self) -> Duration {
         self.state.lock().presence.pulse().map_or(PING_INTERVAL, |pulse| pulse.min(PING_INTERVAL))
     }
 
-    /// Asks for a sign of life and, on the way, acknowledges what no frame has acknowledged yet.
+    /// Queues a ping, which also carries the latest `acknowledged` value.
     pub fn ping(&self) {
         let mut state = self.state.lock();
         let acknowledged = state.window.acknowledged();
@@ -299,13 +299,13 @@ impl Shared {
         state.closing && state.window.is_idle()
     }
 
-    /// Ends the session and resets its stream. A stream that ends in order would make the participant leave at once.
+    /// Ends the session and resets its stream. A clean end of the stream would detach the participant immediately.
     pub fn break_off(&self) {
         self.state.lock().streams += 1;
         self.finish(ClientError::closed());
     }
 
-    /// The session is over: every frame without a reply fails, every subscription ends.
+    /// Ends the session: fails every unanswered frame and ends every subscription.
     pub fn finish(&self, error: ClientError) {
         let mut state = self.state.lock();
         state.over = Some(error.clone());
@@ -315,13 +315,13 @@ impl Shared {
         wake(state);
         self.changed.notify_waiters();
         for (waiting, may_count) in abandoned {
-            // Also where the cluster refuses the session for good: an earlier host may have taken the frame.
+            // The outcome is unknown even after a permanent error, because an earlier host may have applied the frame.
             refuse(waiting.reply, if may_count { ClientError::outcome_unknown(&error) } else { error.clone() });
         }
     }
 }
 
-/// Wakes the encoder once the lock is released, so that it does not run into it.
+/// Releases the lock and then wakes the encoder, so that the encoder does not block on the lock.
 fn wake(mut state: MutexGuard<'_, State>) {
     let encoder = state.encoder.take();
     drop(state);
@@ -334,7 +334,7 @@ fn encoded(body: Request) -> Bytes {
     ClientFrame { body: Some(body), ..Default::default() }.encode_to_vec().into()
 }
 
-/// A frame that wants no reply.
+/// Builds a frame with sequence 0, which expects no reply.
 fn bare(acknowledged: u64, body: Bytes) -> Outgoing {
     Outgoing { sequence: 0, acknowledged, body }
 }
@@ -350,7 +350,7 @@ fn narrower(own: WindowLimits, cluster: Limits) -> WindowLimits {
     }
 }
 
-/// The frames of one stream, as the encoder takes them: all that are ready, one after the other.
+/// The outgoing frames of one stream, which the encoder polls in order.
 pub struct FrameStream {
     shared: Arc<Shared>,
     pub number: u64,
@@ -388,7 +388,7 @@ impl Stream for FrameStream {
                 return Poll::Ready(Some(Sent::Frame(frame)));
             }
             if state.closing && state.window.is_idle() {
-                // The last acknowledgement, then the end.
+                // Send the final acknowledgement, then end the stream.
                 let acknowledged = state.window.untold();
                 return Poll::Ready(acknowledged.map(|acknowledged| Sent::Frame(bare(acknowledged, Bytes::new()))));
             }

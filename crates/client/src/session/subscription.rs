@@ -1,11 +1,11 @@
-//! What a session listens to.
+//! The subscriptions of a session.
 //!
-//! A subscription has a bounded buffer. While it is full the session does not read its stream, which stops the host:
-//! its events wait there, and so do the session's replies. Whoever reads a subscription must therefore not wait for a
-//! reply of the same session in between; give the two to different tasks, or to different sessions.
+//! Each subscription has a bounded buffer. While one is full, the session stops reading its stream, so events and
+//! replies both wait on the host. A task that reads a subscription must therefore not also wait for a reply on the same
+//! session; use separate tasks or separate sessions.
 //!
-//! Invariant: a subscription's cursor never passes an update that was not put into its buffer, so what is asked for
-//! again after a loss begins where the reader's updates end.
+//! Invariant: a subscription's cursor never passes an update that was not put into its buffer, so after a reconnect the
+//! subscription resumes exactly where the reader's updates end.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,16 +22,16 @@ use tonic::Code;
 use super::shared::Shared;
 use crate::{ClientError, Update};
 
-/// Updates that wait for the reader of one subscription. Enough to hide a pause of its task at full speed; with the
-/// largest frames 64 MiB.
+/// Number of updates buffered per subscription. Enough to absorb a pause of the reading task at full speed; up to 64
+/// MiB with the largest frames.
 const BUFFERED_UPDATES: usize = 64;
 
-/// What a session told its subscription.
+/// An update for a subscription, or the error that ends it.
 pub type Told = Result<Update, ClientError>;
 
-/// A subscription of a session. Dropping it ends it.
+/// A subscription of a session. Dropping it unsubscribes.
 ///
-/// At most 64 updates wait for its reader; while they do, the session reads nothing, replies neither.
+/// At most 64 updates are buffered. While the buffer is full, the session reads neither events nor replies.
 #[derive(Debug)]
 pub struct Subscription {
     shared: Arc<Shared>,
@@ -46,7 +46,7 @@ impl Subscription {
         Subscription { shared, number, updates, cursor: 0, ended: false }
     }
 
-    /// The next update. None after the end: the session was closed, or an error said why. May be dropped while it waits.
+    /// Returns the next update, or `None` after the session was closed or an error was returned. Cancel-safe.
     pub async fn next(&mut self) -> Option<Told> {
         if self.ended {
             return None;
@@ -63,12 +63,12 @@ impl Subscription {
         told
     }
 
-    /// Lets a consumer of a queue hold so many deliveries more. Means nothing to other subscriptions.
+    /// Lets a queue consumer hold `events` more deliveries. Has no effect on other subscriptions.
     pub fn credit(&self, events: u32) {
         self.shared.credit(self.number, events);
     }
 
-    /// The newest revision that an update carried: where another subscription may go on. 0 before the first.
+    /// Returns the highest revision received, from which another subscription can resume. 0 before the first update.
     pub fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -80,7 +80,7 @@ impl Drop for Subscription {
     }
 }
 
-/// The subscriptions of one session, by the numbers that it gave them.
+/// The subscriptions of one session, keyed by subscription number.
 #[derive(Debug, Default)]
 pub struct Subscriptions {
     last_number: u64,
@@ -90,7 +90,7 @@ pub struct Subscriptions {
 #[derive(Debug)]
 struct Record {
     request: Subscribe,
-    /// The newest revision that its updates carried.
+    /// The highest revision received by this subscription.
     cursor: u64,
     state: State,
     reader: mpsc::Sender<Told>,
@@ -98,14 +98,15 @@ struct Record {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Its Subscribe is in the window.
+    /// The Subscribe frame has no reply yet.
     Asked,
-    /// As asked, but its reader has gone: it is ended once it has begun.
+    /// The Subscribe frame has no reply yet and the reader was dropped; the session unsubscribes once the reply
+    /// arrives.
     Abandoned,
     Begun,
 }
 
-/// An update for which its reader has no room yet.
+/// An update that does not fit into its subscription's buffer yet.
 #[derive(Debug)]
 pub struct Overflow {
     pub reader: mpsc::Sender<Told>,
@@ -113,7 +114,7 @@ pub struct Overflow {
 }
 
 impl Subscriptions {
-    /// Takes one up. Returns its number, and what its updates come out of.
+    /// Registers a subscription. Returns its number and the receiver of its updates.
     pub fn add(&mut self, request: Subscribe) -> Result<(u64, mpsc::Receiver<Told>), ClientError> {
         if self.live.len() >= MAX_SUBSCRIPTIONS {
             let message = format!("a session has at most {MAX_SUBSCRIPTIONS} subscriptions");
@@ -125,7 +126,8 @@ impl Subscriptions {
         Ok((self.last_number, updates))
     }
 
-    /// Notes that the host has begun it. Returns the frame that ends it if nobody wants it any more.
+    /// Records that the host confirmed the subscription. Returns an Unsubscribe frame if its reader was already
+    /// dropped.
     pub fn begin(&mut self, number: u64) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         if record.state == State::Abandoned {
@@ -136,7 +138,8 @@ impl Subscriptions {
         None
     }
 
-    /// The reader has gone. Returns the frame that ends the subscription if there is something to end already.
+    /// Records that the reader was dropped. Returns an Unsubscribe frame if the host has already confirmed the
+    /// subscription.
     pub fn abandon(&mut self, number: u64) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         if record.state == State::Begun {
@@ -147,7 +150,7 @@ impl Subscriptions {
         None
     }
 
-    /// Remembers credit for the next gateway. Returns the frame that gives it to this one.
+    /// Records credit for later resubscriptions, and returns the Credit frame for the current stream.
     pub fn credit(&mut self, number: u64, events: u32) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         record.request.credit = record.request.credit.saturating_add(events);
@@ -162,7 +165,7 @@ impl Subscriptions {
         self.live.clear();
     }
 
-    /// Hands an update to its reader, and gives it back if there is no room. An error is a subscription's last.
+    /// Passes an update to its reader, or returns it if the buffer is full. An error also removes the subscription.
     pub fn hand(&mut self, number: u64, told: Told) -> Option<Overflow> {
         let record = self.live.get_mut(&number)?;
         match &told {
@@ -175,13 +178,13 @@ impl Subscriptions {
         overflow(&record.reader, told)
     }
 
-    /// The frames that take up all subscriptions at a gateway which does not know them, by number.
+    /// Returns the Subscribe frames that restore all confirmed subscriptions at a new gateway, ordered by number.
     pub fn renewals(&self) -> impl Iterator<Item = Bytes> {
         self.live.iter().filter(|(_, record)| record.state == State::Begun).map(|(number, record)| {
             let mut request = record.request.clone();
             request.after_revision = request.after_revision.max(record.cursor);
             if request.resource.contains("/documents/") {
-                // One that was deleted meanwhile is not to be made again.
+                // Do not recreate a document that was deleted in the meantime.
                 request.create = Some(false);
             }
             subscribe(*number, request)
@@ -192,7 +195,7 @@ impl Subscriptions {
 fn overflow(reader: &mpsc::Sender<Told>, told: Told) -> Option<Overflow> {
     match reader.try_send(told) {
         Err(TrySendError::Full(told)) => Some(Overflow { reader: reader.clone(), told }),
-        // A reader that has gone is about to say so.
+        // A dropped reader unsubscribes by itself, so a closed channel needs no handling.
         Ok(()) | Err(TrySendError::Closed(_)) => None,
     }
 }

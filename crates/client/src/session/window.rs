@@ -1,7 +1,7 @@
-//! What a session owes and is owed: frames waiting to be sent, and frames waiting for their reply.
+//! A session's send window: frames waiting to be sent, and frames waiting for their reply.
 //!
-//! Pure. Invariants: frames leave in the order of their sequences, on every stream; a frame is forgotten only when its
-//! reply came; `acknowledged` never passes a durable frame without a reply.
+//! This module does no I/O. Invariants: frames are sent in sequence order on every stream; a frame is kept until its
+//! reply arrives; `acknowledged` never passes a durable frame without a reply.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,19 +9,19 @@ use bytes::Bytes;
 
 use super::ENVELOPE_BYTES;
 
-/// Frames and bytes that may wait to be sent beyond the window. A caller that runs further ahead gets errors: it does
-/// not watch its replies.
+/// Limits on the frames and bytes queued beyond the window. A caller that sends further ahead without awaiting replies
+/// gets errors.
 const MAX_QUEUED_FRAMES: usize = 16_384;
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// What the cluster takes before it is told that replies arrived.
+/// Maximum frames and bytes that the cluster accepts before the client acknowledges replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WindowLimits {
     pub frames: usize,
     pub bytes: usize,
 }
 
-/// Whether a frame is applied once and acknowledged, or may simply be asked again.
+/// Distinguishes durable frames, which are applied once and acknowledged, from frames that are safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -31,14 +31,14 @@ pub enum FrameClass {
 /// A frame to put on the stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outgoing {
-    /// 0 for frames that want no reply.
+    /// 0 for frames that expect no reply.
     pub sequence: u64,
     pub acknowledged: u64,
     /// The encoded body field of the frame.
     pub body: Bytes,
 }
 
-/// More frames are queued than may be.
+/// Error for a full send queue.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Full;
 
@@ -46,25 +46,25 @@ pub struct Full;
 struct Pending<R> {
     sequence: u64,
     body: Bytes,
-    /// Taken when the reply has come.
+    /// `None` once the reply has arrived.
     reply: Option<R>,
 }
 
-/// `R` is whatever takes the reply.
+/// The send window. `R` is the handle that receives a frame's reply.
 #[derive(Debug)]
 pub struct Window<R> {
     limits: WindowLimits,
     last_sequence: u64,
     acknowledged: u64,
-    /// The newest `acknowledged` that was put on a stream.
+    /// The latest `acknowledged` value that was sent to the cluster.
     told: u64,
-    /// By sequence. The front has no reply yet; behind it some may have theirs.
+    /// Durable frames in sequence order. The first has no reply yet; later ones may have.
     durable: VecDeque<Pending<R>>,
     transient: BTreeMap<u64, Pending<R>>,
-    /// Sequences still to be put on the present stream.
+    /// Sequences that have not been sent on the current stream yet.
     unsent: VecDeque<(u64, FrameClass)>,
     unsent_bytes: usize,
-    /// Of the durable frames: how many were put on the present stream or have their reply, and their bytes.
+    /// Number and total size of the durable frames that were sent on the current stream or already have their reply.
     in_window: usize,
     in_window_bytes: usize,
     highest_sent: u64,
@@ -91,7 +91,7 @@ impl<R> Window<R> {
         self.limits = limits;
     }
 
-    /// Gives a frame the next sequence, or gives back who waits for its reply.
+    /// Assigns the next sequence to a frame and queues it. If the queue is full, returns the reply handle.
     pub fn enqueue(&mut self, class: FrameClass, body: Bytes, reply: R) -> Result<(), (Full, R)> {
         if self.unsent.len() >= MAX_QUEUED_FRAMES || self.unsent_bytes + body.len() > MAX_QUEUED_BYTES {
             return Err((Full, reply));
@@ -109,12 +109,12 @@ impl<R> Window<R> {
         Ok(())
     }
 
-    /// Whether a frame given now would be sent without waiting for replies.
+    /// True if a new frame would be sent without waiting for replies.
     pub fn has_room(&self) -> bool {
         self.in_window + self.unsent.len() < self.limits.frames
     }
 
-    /// The next frame for the stream; none while nothing waits or the window is full.
+    /// Returns the next frame to send, or `None` if nothing is queued or the window is full.
     pub fn next(&mut self) -> Option<Outgoing> {
         let (sequence, class) = *self.unsent.front()?;
         let pending = match class {
@@ -123,7 +123,7 @@ impl<R> Window<R> {
         };
         let body = pending.body.clone();
         if class == FrameClass::Durable {
-            // The cluster counts whole frames.
+            // The cluster's byte limit includes each frame's envelope.
             let envelopes = (self.in_window + 1) * ENVELOPE_BYTES;
             let bytes = self.in_window_bytes + body.len() + envelopes;
             let fits = self.in_window < self.limits.frames && bytes <= self.limits.bytes;
@@ -140,9 +140,9 @@ impl<R> Window<R> {
         Some(Outgoing { sequence, acknowledged: self.acknowledged, body })
     }
 
-    /// Notes that the reply to this sequence came; returns who waits for it, or none if it came before.
+    /// Records the reply to `sequence` and returns its reply handle, or `None` if it was already answered.
     pub fn answer(&mut self, sequence: u64) -> Option<R> {
-        // Nothing can answer what this stream has not carried yet.
+        // Ignore replies to frames that this stream has not sent yet.
         if self.unsent.front().is_some_and(|(unsent, _)| sequence >= *unsent) {
             return None;
         }
@@ -159,7 +159,7 @@ impl<R> Window<R> {
         Some(reply)
     }
 
-    /// Begins a new stream: everything without a reply is to be sent again, in order.
+    /// Requeues every unanswered frame, in order, for a new stream.
     pub fn restart(&mut self) {
         let durable =
             self.durable.iter().filter(|frame| frame.reply.is_some()).map(|f| (f.sequence, FrameClass::Durable));
@@ -179,12 +179,12 @@ impl<R> Window<R> {
         self.highest_sent
     }
 
-    /// Whether a durable frame was put on a stream and has no reply.
+    /// True if a durable frame was sent and has no reply yet.
     pub fn is_owed(&self) -> bool {
         self.durable.iter().any(|frame| frame.reply.is_some() && frame.sequence <= self.highest_sent)
     }
 
-    /// What to acknowledge if no frame is about to carry it; none if nothing is new.
+    /// Returns `acknowledged` and marks it as sent, or `None` if it has not advanced since it was last sent.
     pub fn untold(&mut self) -> Option<u64> {
         (self.acknowledged > self.told).then(|| {
             self.told = self.acknowledged;
@@ -196,13 +196,13 @@ impl<R> Window<R> {
         self.acknowledged
     }
 
-    /// Nothing waits to be sent or answered.
+    /// True if no frame is waiting to be sent or answered.
     pub fn is_idle(&self) -> bool {
         self.durable.is_empty() && self.transient.is_empty()
     }
 
-    /// Gives up everything: who waited, and whether the frame may have changed something, because it is durable and had been
-    /// put on a stream.
+    /// Drops all frames. Returns each reply handle with a flag that is true if the frame may have been applied, because
+    /// it is durable and was sent.
     pub fn abandon(&mut self) -> Vec<(R, bool)> {
         self.unsent.clear();
         self.unsent_bytes = 0;
@@ -213,7 +213,8 @@ impl<R> Window<R> {
         durable.chain(transient).filter_map(|(reply, may_count)| Some((reply?, may_count))).collect()
     }
 
-    /// Durable sequences have gaps only where other frames stand, so the first guess is usually right.
+    /// Finds a durable frame's index. Durable sequences are consecutive except for transient frames, so a direct offset
+    /// usually works.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.durable.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

@@ -1,4 +1,4 @@
-//! The calls of the cluster that is stood in for: the few that tests make.
+//! Implements the few RPCs of the fake cluster that tests call.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl RoomService for Service {
         Ok(Response::new(v1::GetRoomResponse { room: Some(room), revision: 7 }))
     }
 
-    /// Two rooms in each of four shards.
+    /// Lists two rooms in each of four shards.
     async fn list_rooms(
         &self,
         request: Request<v1::ListRoomsRequest>,
@@ -85,7 +85,7 @@ impl QueueService for Service {
         state.cut_writes = state.cut_writes.saturating_sub(1);
         drop(state);
         self.cluster.seen.send_modify(|seen| seen.unary_writes += 1);
-        // A status that is not the cluster's own is what a broken connection looks like to the caller.
+        // A status without a Conclave error reason looks like a broken connection to the caller.
         if cut { Err(Status::unavailable("connection reset")) } else { Ok(Response::new(response)) }
     }
 
@@ -111,7 +111,7 @@ impl QueueService for Service {
         Err(ApiError::new(ErrorReason::QueueNotFound, "no such queue").into())
     }
 
-    /// Every item that there is, and nothing more until the leader changes.
+    /// Delivers all existing items, then idles until the leader changes.
     async fn consume_items(
         &self,
         request: Request<v1::ConsumeItemsRequest>,

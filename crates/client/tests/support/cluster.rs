@@ -1,7 +1,7 @@
-//! A cluster as clients and gateways see it: hosts over real sockets, one shard, one replicated state.
+//! A fake cluster for client and gateway tests: hosts on real sockets, with one shard and one shared state.
 //!
-//! What replication would do is done by sharing the state; what is real is everything on the wire. A host has a runtime
-//! of its own, so killing it closes its sockets in the middle of whatever it was doing.
+//! The shared state stands in for replication, while everything on the wire is real. Each host has its own runtime, so
+//! killing the host closes its sockets in the middle of whatever it was doing.
 
 #[path = "calls.rs"]
 mod calls;
@@ -28,14 +28,14 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Longest any test waits for a condition.
+/// Timeout for any condition that a test waits for.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The replicated state and what the test decides about the hosts.
+/// The state shared by all fake hosts, and the faults that the test has injected.
 #[derive(Default)]
 pub struct Cluster {
     state: Mutex<State>,
-    /// Follows `State`: how many items were applied, who leads, how often streams were told to go.
+    /// Publishes state that tests and hosts can wait on: items applied, current leader and number of GoAway requests.
     seen: watch::Sender<Seen>,
 }
 
@@ -56,16 +56,16 @@ struct State {
     addresses: Vec<String>,
     hellos: Vec<v1::Hello>,
     calls: usize,
-    /// Once this many items were applied, no reply leaves until it is lifted.
+    /// Once this many items were applied, hosts send no replies until `unmute` is called.
     mute_after: Option<usize>,
-    /// Once this many items were applied, the leader drops what comes and steps down.
+    /// Once this many items were applied, the leader drops the next frame and steps down.
     step_down_after: Option<usize>,
-    /// The next unary writes are applied, and their calls cut.
+    /// Number of upcoming unary writes that are applied but answered with a connection error.
     cut_writes: usize,
     request_ids: BTreeMap<String, v1::SendItemsResponse>,
     /// The next consumer is refused with OVERLOADED.
     is_overloaded: bool,
-    /// How consumers asked.
+    /// The ConsumeItems requests received so far.
     consumed: Vec<v1::ConsumeItemsRequest>,
     violations: Vec<String>,
 }
@@ -86,7 +86,7 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.leader = host);
     }
 
-    /// This host goes on holding its streams and says nothing more on them.
+    /// Makes the host hang: its streams stay open but it sends nothing more.
     pub fn hang(&self, host: usize) {
         self.seen.send_modify(|seen| seen.hung = Some(host));
     }
@@ -118,14 +118,14 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.farewells += 1);
     }
 
-    /// As if every session had been attached elsewhere.
+    /// Simulates every session being resumed on another stream.
     pub fn attach_elsewhere(&self) {
         for record in self.state.lock().sessions.values_mut() {
             record.attachment += 1;
         }
     }
 
-    /// Waits until the cluster has seen this much.
+    /// Waits until `done` holds for the cluster's observed state.
     pub async fn until(&self, done: impl Fn(&Seen) -> bool) {
         let mut seen = self.seen.subscribe();
         let waited = tokio::time::timeout(PATIENCE, seen.wait_for(done)).await;
@@ -149,12 +149,12 @@ impl Cluster {
         self.state.lock().calls
     }
 
-    /// Outcomes kept for clients that have not acknowledged them.
+    /// Returns the number of stored results that clients have not acknowledged.
     pub fn kept_outcomes(&self) -> usize {
         self.state.lock().sessions.values().map(|record| record.outcomes.len()).sum()
     }
 
-    /// What a client or gateway did that it must not do.
+    /// Returns the protocol violations by clients or gateways.
     pub fn violations(&self) -> Vec<String> {
         self.state.lock().violations.clone()
     }
@@ -266,7 +266,7 @@ impl Service {
         Ok((session, attachment, welcome))
     }
 
-    /// Applies or repeats a send.
+    /// Applies a send, or returns the stored result if it is a retry.
     fn send(&self, session: u64, frame: &v1::ClientFrame, request: v1::SendItemsRequest) -> Result<Body, Status> {
         let mut state = self.cluster.state.lock();
         let State { sessions, items, violations, .. } = &mut *state;
@@ -294,7 +294,7 @@ impl Service {
         Ok(Body::SendItems(response))
     }
 
-    /// Whether the leader drops what comes from here on.
+    /// Steps down and returns true if the item count set by `step_down_after` has been reached.
     fn steps_down(&self) -> bool {
         let mut state = self.cluster.state.lock();
         let applied = state.items.len();
@@ -394,7 +394,7 @@ impl SessionService for Service {
     }
 }
 
-/// What a send is answered with whose item stands there.
+/// Builds the response to a send whose item got position `first_item`.
 fn sent(first_item: u64) -> v1::SendItemsResponse {
     v1::SendItemsResponse { first_item, revision: first_item, duplicates: Vec::new() }
 }
@@ -405,7 +405,7 @@ fn delivery(item: u64, body: &Bytes) -> v1::Event {
     v1::Event { revision: item, kind: Some(v1::event::Kind::Delivery(delivery)), ..Default::default() }
 }
 
-/// One item with this body.
+/// Builds a request that sends one item with this body.
 pub fn send(body: impl Into<Bytes>) -> v1::SendItemsRequest {
     let item = v1::NewItem { body: body.into(), ..Default::default() };
     v1::SendItemsRequest { parent: "rooms/lab/queues/jobs".to_owned(), items: vec![item], ..Default::default() }

@@ -1,4 +1,4 @@
-//! A gateway whose every word a test decides: it hands each stream that a client opens to the test.
+//! A scripted fake gateway. It hands each stream that a client opens to the test, which decides every response.
 
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::messaging_service_server::{MessagingService, MessagingServiceServer};
@@ -16,9 +16,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::in_time;
 
-/// Frames or elements that the test may say before anybody reads them.
+/// Number of frames or elements that the test can send before the client reads them.
 const SAID_AHEAD: usize = 16;
-/// Streams that clients open before the test looks at them.
+/// Number of streams that clients can open before the test accepts them.
 const STREAMS: usize = 4;
 
 pub struct Gateway {
@@ -28,13 +28,13 @@ pub struct Gateway {
     server: JoinHandle<()>,
 }
 
-/// The stream of a session.
+/// The gateway's end of a session stream.
 pub struct Attachment {
     frames: Streaming<ClientFrame>,
     replies: mpsc::Sender<Result<ServerFrame, Status>>,
 }
 
-/// A stream of the room's log.
+/// The gateway's end of a FollowMessages stream.
 pub struct Follow {
     pub request: v1::FollowMessagesRequest,
     pub elements: mpsc::Sender<Result<v1::FollowMessagesResponse, Status>>,
@@ -55,7 +55,7 @@ impl Gateway {
         Gateway { address, sessions, follows, server }
     }
 
-    /// The next stream of a session, its Hello answered.
+    /// Accepts the next session stream and answers its Hello with Welcome.
     pub async fn welcome(&mut self) -> Attachment {
         let mut attachment = in_time(self.sessions.recv()).await.expect("a stream");
         let hello = attachment.next().await;
@@ -76,7 +76,7 @@ impl Drop for Gateway {
 }
 
 impl Attachment {
-    /// The next frame that is not a ping; pings are answered.
+    /// Returns the next frame that is not a ping, answering any pings.
     pub async fn next(&mut self) -> ClientFrame {
         loop {
             let frame = in_time(self.frames.message()).await.expect("a living stream").expect("a frame");
@@ -87,7 +87,7 @@ impl Attachment {
         }
     }
 
-    /// The next frame, which must be a ping.
+    /// Reads the next frame and asserts that it is a ping.
     pub async fn ping(&mut self) {
         let frame = in_time(self.frames.message()).await.expect("a living stream").expect("a frame");
         assert!(matches!(frame.body, Some(Asked::Ping(_))), "{frame:?}");
@@ -97,7 +97,7 @@ impl Attachment {
         self.say_at(reply_to, subscription, 0, body).await;
     }
 
-    /// An event of a subscription.
+    /// Sends one event with this revision on a subscription.
     pub async fn tell(&self, subscription: u64, revision: u64) {
         self.say_at(0, subscription, revision, Body::EventBatch(batch(revision))).await;
     }
@@ -107,17 +107,17 @@ impl Attachment {
         in_time(self.replies.send(Ok(frame))).await.expect("a living stream");
     }
 
-    /// As a gateway does that goes away.
+    /// Ends the stream with UNAVAILABLE, like a gateway that shuts down.
     pub async fn end(self) {
         self.end_with(Status::unavailable("the gateway goes away")).await;
     }
 
-    /// Says no more, while the client's half stays.
+    /// Ends the gateway's half of the stream and leaves the client's half open.
     pub async fn close(&mut self) {
         in_time(self.replies.send(Err(Status::unavailable("the gateway goes away")))).await.expect("a living stream");
     }
 
-    /// Reads the client's half to its end, and says whether it was ended rather than broken off.
+    /// Drains the client's half of the stream. Returns true if it ended cleanly and false if it was reset.
     pub async fn ended(&mut self) -> bool {
         loop {
             match in_time(self.frames.message()).await {
@@ -133,7 +133,7 @@ impl Attachment {
     }
 }
 
-/// One message event.
+/// Builds a batch of one event with this revision.
 pub fn batch(revision: u64) -> conclave_proto::events::EventBatch {
     conclave_proto::events::EventBatch::of(&[v1::Event { revision, ..Default::default() }])
 }
