@@ -1,4 +1,4 @@
-//! The clock port. Code that needs time takes it from here, so that simulation can give it another.
+//! The `Clock` trait. Code reads time through it, so that a simulation can substitute its own clock.
 
 use std::time::Duration;
 
@@ -8,6 +8,6 @@ pub trait Clock: Send + Sync + 'static {
     /// The machine's wall clock. May jump.
     fn wall(&self) -> Timestamp;
 
-    /// Time since some fixed moment of this process. Never goes back, never jumps.
+    /// Time since a fixed point in this process; never goes backwards or jumps.
     fn monotonic(&self) -> Duration;
 }

@@ -1,13 +1,14 @@
-//! What is known of a document without opening it: its number, and the clocks of its updates.
+//! Document metadata that is available without loading the document: its number, and the Yjs clocks of its updates.
 //!
-//! In a Yjs document every client numbers what it inserts: its clock. An update is described by the clocks it adds and
-//! those it builds on; comparing these numbers is all that decides whether it may be applied.
+//! In a Yjs document every client numbers its insertions with a counter, its clock. An update is described by the
+//! clocks that it adds and the clocks that it depends on. Comparing these numbers is enough to decide whether the
+//! update may be applied.
 
 /// A document's number inside its room, from 1 in order of creation; never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DocumentNumber(pub u32);
 
-/// The number that a Yjs client draws for itself; at most 53 bits.
+/// The random id of a Yjs client; at most 53 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct YjsClient(pub u64);
 
@@ -19,40 +20,43 @@ pub struct AddedClocks {
     pub to: u64,
 }
 
-/// A document must hold the client's clocks below `clock`.
+/// A dependency of an update: the document must hold all of this client's clocks below `clock`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequiredClock {
     pub client: YjsClient,
     pub clock: u64,
 }
 
-/// What an update adds and what it builds on.
+/// The clock ranges that an update adds, and the clocks that it depends on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UpdateClocks {
-    /// One range a client, by client; none is empty.
+    /// One non-empty range per client, sorted by client.
     pub added: Vec<AddedClocks>,
-    /// By client, one each; without what the update's own ranges bring (together with `from`, which is required too).
+    /// At most one dependency per client, sorted by client. Omits those covered by the update's own ranges, whose
+    /// `from` is an implicit dependency.
     pub required: Vec<RequiredClock>,
-    /// It deletes something, which no clock shows: such an update is kept even when it adds nothing.
+    /// True if the update deletes something. Clocks do not reflect deletions, so such an update is kept even if it adds
+    /// nothing.
     pub deletes: bool,
 }
 
 /// A state vector: the clock up to which each client is known.
 pub type Clocks = std::collections::BTreeMap<YjsClient, u64>;
 
-/// How an update stands to a document's clocks.
+/// Result of comparing an update's clocks with a document's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
-    /// It adds something, or deletes.
+    /// The update adds or deletes something and can be applied.
     New,
-    /// The document holds all of it.
+    /// The document already holds the whole update.
     Known,
-    /// Something it builds on is missing, or it repeats a part of what is known and goes on.
+    /// The update cannot be applied: a dependency is missing, or it only partly overlaps the document's clocks.
     Gap,
 }
 
 impl UpdateClocks {
-    /// How the update stands to a document; `clock` looks up a client's clock, 0 for an unknown one.
+    /// Compares the update with a document. `clock` returns the document's clock for a client, or 0 for an unknown
+    /// client.
     pub fn fit<E>(&self, mut clock: impl FnMut(YjsClient) -> Result<u64, E>) -> Result<Fit, E> {
         let mut new = self.deletes;
         for added in &self.added {
@@ -70,7 +74,7 @@ impl UpdateClocks {
         Ok(if new { Fit::New } else { Fit::Known })
     }
 
-    /// How the update stands to a document whose clocks are at hand.
+    /// Compares the update with a document's state vector.
     pub fn fit_to(&self, known: &Clocks) -> Fit {
         let clock = |client| Ok::<_, std::convert::Infallible>(known.get(&client).copied().unwrap_or_default());
         match self.fit(clock) {
@@ -78,7 +82,7 @@ impl UpdateClocks {
         }
     }
 
-    /// Raises a document's clocks by what the update adds.
+    /// Advances a document's state vector by the ranges that the update adds.
     pub fn raise(&self, clocks: &mut Clocks) {
         for added in &self.added {
             let clock = clocks.entry(added.client).or_default();

@@ -1,4 +1,4 @@
-//! Identities. Each is its own type, so none can stand in for another.
+//! Identifier types. Each is a distinct type, so they cannot be mixed up.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,7 +16,7 @@ pub struct ShardId(pub u16);
 pub struct GroupId(pub u16);
 
 impl GroupId {
-    /// The group that owns placement.
+    /// The metadata group, which stores the placement of shards.
     pub const META: GroupId = GroupId(0);
 
     /// The shard this group replicates; none for the metadata group.
@@ -32,26 +32,29 @@ impl ShardId {
     }
 }
 
-/// One node's copy of one group. Handed out once by the metadata group and never reused: a reused id can split a group.
+/// Identifies one node's replica of one Raft group. The metadata group assigns each id once, because reusing an id
+/// could cause a split brain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u64);
 
-/// Version of the shard map; fences the stale.
+/// Version of the shard map, used to reject callers with an outdated map.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch(pub u64);
 
-/// A room's number inside its shard. Counts up from 1 and is never reused, so a new room of an old name is another room.
+/// A room's number inside its shard. It counts up from 1 and is never reused, so a recreated room differs from its
+/// predecessor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomNumber(pub u64);
 
-/// What identifies one room for ever: slot and number. A room deleted and made again has another uid.
+/// The permanent id of a room: its slot and number. A room that is deleted and recreated gets a new uid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomUid {
     pub slot: Slot,
     pub number: RoomNumber,
 }
 
-/// Which stream of a session is the current one. Each Welcome issues the next; a lower one is fenced off.
+/// Numbers the successive streams of a session. Each Welcome issues the next number, and streams with a lower one are
+/// fenced off.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttachmentNumber(pub u64);
 
@@ -60,11 +63,11 @@ pub struct AttachmentNumber(pub u64);
 pub struct DeliveryId {
     /// Position of the item in its queue, from 1.
     pub item: u64,
-    /// Which delivery of the item, from 1.
+    /// Number of this delivery attempt, from 1.
     pub attempt: u32,
 }
 
-/// Why an identity could not be read from text.
+/// Error for text that is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} must be written as {form}")]
 pub struct ParseIdError {
@@ -109,12 +112,12 @@ macro_rules! random_id {
 }
 
 random_id!(
-    /// A node, for ever: written into its data folder first of all.
+    /// The permanent id of a node, which is the first thing written to its data folder.
     NodeUuid,
     "node uuid"
 );
 random_id!(
-    /// A cluster: fixed by the first entry of its metadata group.
+    /// The id of a cluster, set by the first log entry of its metadata group.
     ClusterUuid,
     "cluster uuid"
 );
@@ -144,7 +147,7 @@ impl FromStr for RoomUid {
     }
 }
 
-/// Written `item.attempt`, both decimal.
+/// Formats the id as `item.attempt`, both in decimal.
 impl fmt::Display for DeliveryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.item, self.attempt)

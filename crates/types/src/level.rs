@@ -1,16 +1,17 @@
-//! The feature level: what all hosts of a cluster understand.
+//! Feature levels, which gate new features until all hosts of a cluster support them.
 
 use std::fmt;
 
-/// Hosts of several versions share logs while a cluster is upgraded, and an old replica stops at what it does not know.
-/// So whatever is new in a log belongs to a level, and waits until every host understands that level.
+/// A set of features that a host supports. During an upgrade, hosts of different versions share Raft logs, and an old
+/// replica stops at an entry that it does not understand. Every new kind of log content therefore belongs to a level,
+/// and is used only once every host supports that level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// Version 0.1.0.
+    /// The level of version 0.1.0.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
-    /// The highest that this version understands. No released version has it yet, so new features may join it.
+    /// The highest level that this version supports. It is not released yet, so new features may still be added to it.
     pub const LATEST: FeatureLevel = FeatureLevel(2);
 }
 

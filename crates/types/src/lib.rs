@@ -1,7 +1,7 @@
-//! The words every crate shares: identities, names, positions and limits.
+//! Basic types shared by all crates: ids, names, positions and limits.
 //!
-//! Pure: no clock, randomness, async runtime, serialisation or I/O. A value that exists here is valid;
-//! parsing happens once, at the edge. Start with [`ids`].
+//! This crate has no clock, randomness, async runtime, serialisation or I/O. Its values are validated once, when they
+//! are parsed, and are valid from then on. Start with [`ids`].
 
 pub mod clock;
 pub mod document;

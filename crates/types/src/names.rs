@@ -1,10 +1,10 @@
-//! Names that users choose. Parsed at the edge; inside, a name is always valid.
+//! Validated types for user-chosen names. Names are parsed on input, so internal code can assume they are valid.
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// Why a name was refused: which field, which rule, and what was given.
+/// Error for an invalid name: the field and the rule that it breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field} {rule}")]
 pub struct NameError {
@@ -72,7 +72,7 @@ name!(
     "must be 1 to 128 bytes of UTF-8 without control characters and without '/'"
 );
 name!(
-    /// Who acts: the `name` claim of a token.
+    /// A participant's identity: the `name` claim of its token.
     ParticipantName,
     "participant",
     is_text,

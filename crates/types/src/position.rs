@@ -1,8 +1,8 @@
-//! Positions: in a room's history, in a session, in time.
+//! Types for room revisions, session sequence numbers and timestamps.
 
 use std::fmt;
 
-/// Position in one room's history. 0 is before everything; each command that participants can see adds 1.
+/// Position in one room's history. It starts at 0, and each command visible to participants adds 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
 
@@ -18,21 +18,21 @@ impl fmt::Display for Revision {
     }
 }
 
-/// Number a client gave to a frame of its session: 1, 2, 3, …
+/// Client-assigned number of a frame within its session: 1, 2, 3, …
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub u64);
 
-/// Milliseconds since the Unix epoch on the shard's applied clock, which only moves forward.
+/// Milliseconds since the Unix epoch on the shard's replicated clock, which only moves forward.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// This time plus `ms` milliseconds, at most the last representable time.
+    /// Adds `ms` milliseconds, saturating at the largest timestamp.
     pub fn plus_ms(self, ms: u64) -> Timestamp {
         Timestamp(self.0.saturating_add(ms))
     }
 
-    /// This time minus `ms` milliseconds, at least the epoch.
+    /// Subtracts `ms` milliseconds, saturating at the Unix epoch.
     pub fn minus_ms(self, ms: u64) -> Timestamp {
         Timestamp(self.0.saturating_sub(ms))
     }
