@@ -1,8 +1,8 @@
-//! The page that a gateway serves to look at a room: two windows of a browser show in a minute what Conclave does.
+//! Serves the gateway's web page for viewing a room, a quick demo of Conclave in two browser windows.
 //!
-//! Its source is in `web`, what is made of it by `cargo xtask page` in `assets`, so that the product builds without Node.
-//! Here it only becomes answers: this crate knows neither sockets nor rooms, and no secret ever passes it. A token comes
-//! to the page behind the `#` of a link, which browsers keep to themselves.
+//! The source is in `web`. `cargo xtask page` builds it into `assets`, which is committed so that the product builds
+//! without Node. This crate only turns those files into HTTP responses: it knows neither sockets nor rooms, and never
+//! sees a secret. The token reaches the page in the URL fragment, which browsers do not send to the server.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -13,13 +13,13 @@ use http::header::{
 };
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 
-/// Nothing from another host, and nothing that the page's own files do not say. An attribute may be a style, because the
-/// colours of other people's cursors come as such.
+/// Allows only the page's own files, and nothing from other hosts. Inline style attributes are allowed because they
+/// carry the colours of other users' cursors.
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; style-src-attr 'unsafe-inline'; \
                               img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
                               frame-ancestors 'none'";
 
-/// What every answer carries. A copy may be kept but is asked about each time: the address of a file says nothing of its
+/// Headers of every response. Browsers may cache a file but must revalidate it each time, because file URLs contain no
 /// version.
 const HEADERS: [(HeaderName, &str); 5] = [
     (CONTENT_SECURITY_POLICY, CONTENT_POLICY),
@@ -56,7 +56,7 @@ const ASSETS: [Asset; 5] = [
     },
 ];
 
-/// Answers a request for a file of the page; none if it is for something else.
+/// Returns the response for a file of the page, or `None` if the request is for another path.
 pub fn answer<B>(request: &Request<B>) -> Option<Response<Bytes>> {
     let asset = ASSETS.iter().find(|asset| asset.path == request.uri().path())?;
     Some(match *request.method() {
@@ -66,7 +66,7 @@ pub fn answer<B>(request: &Request<B>) -> Option<Response<Bytes>> {
 }
 
 impl Asset {
-    /// The length of an answer to HEAD is that of no body: its server tells it from GET.
+    /// Builds the same response for GET and HEAD; the HTTP server omits the body for HEAD.
     fn answer<B>(&self, request: &Request<B>) -> Response<Bytes> {
         let etag = self.etag();
         let mut response = headed();
@@ -80,7 +80,7 @@ impl Asset {
         response
     }
 
-    /// The same for the same bytes in the same build, which is all that it is compared with.
+    /// Returns a hash of the file's bytes. It only needs to be stable within one build.
     fn etag(&self) -> HeaderValue {
         let mut hasher = DefaultHasher::new();
         self.bytes.hash(&mut hasher);
@@ -101,7 +101,7 @@ fn headed() -> Response<Bytes> {
     response
 }
 
-/// Whether a list of tags, as browsers send it, names this one.
+/// True if an `If-None-Match` header value matches `etag`.
 fn holds(known: &HeaderValue, etag: &HeaderValue) -> bool {
     let (Ok(known), Ok(etag)) = (known.to_str(), etag.to_str()) else { return false };
     known.split(',').map(|tag| tag.trim().trim_start_matches("W/")).any(|tag| tag == etag || tag == "*")

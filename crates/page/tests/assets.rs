@@ -1,15 +1,15 @@
-//! The committed assets are what their source makes.
+//! Checks that the committed assets match a new build of their source.
 
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Where the packages are, as `cargo xtask test` says it; without it, in `web`.
+/// Variable in which `cargo xtask test` passes the folder of the npm packages; `web` if unset.
 const FOLDER: &str = "CONCLAVE_PAGE";
 const BUILD: &str = include_str!("../web/build.mjs");
 
-/// The folder with the packages that the page is made of, or why there is none.
+/// Returns the folder with the page's npm packages, or the reason why they are unavailable.
 fn packages(own: &Path) -> Result<PathBuf, &'static str> {
     if !Command::new("node").arg("--version").output().is_ok_and(|output| output.status.success()) {
         return Err("node is not here");
@@ -23,7 +23,7 @@ fn packages(own: &Path) -> Result<PathBuf, &'static str> {
 
 #[test]
 fn the_assets_are_made_of_their_source() {
-    // Of the checkout that runs this, which may not be the one that compiled it: a target folder can be shared.
+    // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let home = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("the folder of the package"));
     let packages = match packages(&home.join("web")) {
         Ok(packages) => packages,
@@ -48,9 +48,10 @@ fn the_assets_are_made_of_their_source() {
     }
 }
 
-/// Past the capture of the test's output, on lines of their own: people read the one, the task runner counts the other.
+/// Reports a skipped test, bypassing output capture: one line on stderr for people, and one on stdout that the task
+/// runner counts.
 fn say_skipped(test: &str, reason: &str) {
-    // A terminal that is gone is no reason to fail.
+    // Ignore write errors: a closed terminal should not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason}");
 }
