@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 
 use crate::cargo::{Cargo, SELECTION};
-use crate::{layering, links, sizes};
+use crate::{layering, links, prose, sizes};
 
 /// Environment variable that makes golden tests rewrite their expected files.
 const REWRITE: &str = "CONCLAVE_REWRITE";
@@ -75,7 +75,10 @@ pub fn check(cargo: &Cargo) -> Result<ExitCode> {
         }
     }
     for (file, lines) in sizes::long_files(cargo.root())? {
-        println!("hint: {} has {lines} lines; look for the seam", file.display());
+        println!("hint: {} has {lines} lines; consider splitting it", file.display());
+    }
+    for hint in prose::hints::hints(&prose::sources(cargo.root())?) {
+        println!("hint: {hint}");
     }
     if failed.is_empty() {
         println!("all checks passed");

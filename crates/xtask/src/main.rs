@@ -19,6 +19,7 @@ mod mutations;
 mod pack_release;
 mod packages;
 mod page;
+mod prose;
 mod released;
 mod repeat;
 mod reports;
@@ -40,35 +41,36 @@ use crate::setup::Purpose;
 const USAGE: &str = "\
 cargo xtask <task>
 
-  dev [args]            build, then start a three-host cluster with a gateway on loopback; arguments go to `conclave dev`
+  dev [args]            build, then start three hosts and a gateway on loopback; arguments go to `conclave dev`
   test [filter]         run every test; the last line is `N passed, N failed`, and `, N skipped` if any was
-  try [args]            build without RocksDB, in minutes, and start `conclave dev` in memory; nothing survives its end
+  try [args]            build without RocksDB, in minutes, and start `conclave dev` in memory; data is lost at exit
   repeat <suite> [--times 10] [filter]
-                        build once, then run a suite so many times; stop at the first failure and keep its output
+                        build once, then run a suite repeatedly; stop at the first failure and keep its output
   power [--cuts N]      cut the power of loaded hosts N times and write a report
   damage [--damages N]  damage the files of hosts N times and write a report
-  mutations             plant seven bugs, one at a time, and see that the suites catch each
+  mutations             plant seven bugs, one at a time, and check that the suites catch each
   torture [--minutes N] [--seed S]
-                        let everything fail at random for N minutes and write a report
+                        inject random faults for N minutes and write a report
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N]
-                        play seeds in the simulation and add a line to its ledger; one seed with its timeline; plant bugs
-                        and count the seeds until each is caught; or let leases end under kills of leaders
+                        simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
+                        the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed
   fuzz [--minutes N] [--seed S]
-                        try hostile updates, messages, frames and log entries for N minutes and write a report
-  ci                    check format, lints, documentation, layering, descriptor, sample and links; writes nothing
-  fix                   rewrite what `ci` checks and a tool can mend
+                        fuzz updates, messages, frames and log entries for N minutes and write a report
+  ci                    check format, lints, documentation, layering, generated files and links; writes nothing
+  fix                   apply automatic fixes and rewrite the generated files
+  sample --seed N       print 100 random sentences and names, to test whether readers understand them
   bench [what]          build, then run the load generator; arguments go to it
   bench nats, bench rabbitmq, bench yjs [group…]
-                        build or install that system, then measure ours beside it
+                        build or install that system, then compare Conclave with it
   bench sustained [work] [--long]
-                        send batches for minutes and report the longest call; `bench nats sustained` has NATS beside it
-  bench everything      all of that, one after the other; some three hours
+                        send batches for minutes and report the longest call; `bench nats sustained` compares with NATS
+  bench everything      run all benchmarks; about three hours
   package               build, then make a release archive and a Debian package
-  page                  make the page that `dev` serves from its source; needs Node
-  released              build version 0.1.0 once, for the tests of upgrades
-  setup                 install what building and breaking need; every other task does its part of this first
+  page                  rebuild the web page that `dev` serves; needs Node
+  released              build version 0.1.0 once, for the upgrade tests
+  setup                 install the tools for building and fault injection; other tasks install what they need
 
-CARGO_TARGET_DIR says where to build; without it, ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
+CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";
 
 fn main() -> ExitCode {
@@ -102,6 +104,7 @@ fn run() -> Result<ExitCode> {
         "fuzz" => reports::fuzz(&prepared(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared(Purpose::Build)?, &rest),
         "ci" => checks::check(&prepared(Purpose::Build)?),
+        "sample" => prose::sample::run(Cargo::find()?.root(), &rest),
         "fix" => checks::fix(&prepared(Purpose::Build)?),
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
         "bench" => match comparison::Peer::named(&rest) {

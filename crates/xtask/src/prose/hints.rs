@@ -1,0 +1,88 @@
+//! Two hints about the wording of the tree. Neither fails a check.
+
+use std::collections::BTreeMap;
+
+use super::Source;
+
+/// A doc comment should begin with a verb or a noun instead of one of these.
+const QUESTION_WORDS: [&str; 6] = ["What", "Who", "Where", "How", "Of", "As"];
+
+/// Words that this project once used instead of the standard term, each with its forms and that term.
+const HOUSE_WORDS: [(&[&str], &str); 17] = [
+    (&["lap", "laps"], "segment"),
+    (&["written over"], "recycled"),
+    (&["become tables", "becomes tables", "became tables"], "be flushed"),
+    (&["young tables"], "L0 files"),
+    (&["held up"], "write stall"),
+    (&["log that all hold"], "fully replicated entries"),
+    (&["end of a life", "end of its life"], "expiry"),
+    (&["give back", "gives back", "gave back", "given back", "giving back"], "nack"),
+    (&["bury", "buries", "buried", "burial"], "dead-letter"),
+    (&["death", "deaths"], "dead-lettering"),
+    (&["story", "stories"], "delivery history"),
+    (&["noise"], "incompressible payload"),
+    (&["spot", "spots", "seat", "seats"], "position"),
+    (&["kept outcome", "kept outcomes"], "stored result"),
+    (&["judge", "judges", "judged"], "checker"),
+    (&["errand", "errands"], "rare operation"),
+    (&["fate", "fates"], "action"),
+];
+
+/// Returns the two hints, one line each.
+pub fn hints(sources: &[Source]) -> [String; 2] {
+    [question_words(sources), house_words(sources)]
+}
+
+fn question_words(sources: &[Source]) -> String {
+    let comments: Vec<_> = sources.iter().flat_map(Source::passages).filter(|found| found.is_doc_comment).collect();
+    let first_words = comments.iter().filter_map(|comment| comment.text.split([' ', ',', ':']).next());
+    let questions = first_words.filter(|word| QUESTION_WORDS.contains(word)).count();
+    let share = 100.0 * questions as f64 / comments.len().max(1) as f64;
+    format!("{share:.1}% of {} doc comments begin with a question word; under 2% is normal", comments.len())
+}
+
+/// Searches whole files, so that names and messages count too.
+fn house_words(sources: &[Source]) -> String {
+    let mut found: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    for source in sources.iter().filter(|source| source.path != file!()) {
+        let words = words(&source.text);
+        for (forms, term) in HOUSE_WORDS {
+            let count: usize = forms.iter().map(|form| words.matches(&format!(" {form} ")).count()).sum();
+            *found.entry((forms[0], term)).or_default() += count;
+        }
+    }
+    found.retain(|_, count| *count > 0);
+    let listed: Vec<_> = found.iter().map(|((word, term), count)| format!("{word} {count} (write: {term})")).collect();
+    format!("house words that remain: {}", if listed.is_empty() { "none".to_owned() } else { listed.join(", ") })
+}
+
+/// Returns the words in lower case, each between two spaces. Splits `snake_case` and `CamelCase`.
+fn words(text: &str) -> String {
+    let (mut words, mut previous) = (String::from(" "), ' ');
+    for letter in text.chars().chain([' ']) {
+        let ends_word = !letter.is_alphanumeric() || (letter.is_uppercase() && previous.is_lowercase());
+        if ends_word && !words.ends_with(' ') {
+            words.push(' ');
+        }
+        words.extend(letter.is_alphanumeric().then(|| letter.to_ascii_lowercase()));
+        previous = letter;
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hints_count_question_words_and_house_words_also_in_names() {
+        let text = "/// What overlaps.\nfn give_back() {}\n/// Asks.\nstruct LapIndex;\n// How it is given back.";
+        assert_eq!(
+            hints(&[Source { path: "a.rs".to_owned(), text: text.to_owned() }]),
+            [
+                "50.0% of 2 doc comments begin with a question word; under 2% is normal",
+                "house words that remain: give back 2 (write: nack), lap 1 (write: segment)",
+            ]
+        );
+    }
+}
