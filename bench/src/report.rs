@@ -101,14 +101,10 @@ impl Row {
     }
 }
 
-/// Prints the rows and writes them to `<folder>/<date>-<what>.json`.
-pub fn publish(folder: &Path, what: &str, rows: &[Row]) -> Result<PathBuf> {
-    let date = String::from_utf8(Command::new("date").arg("+%Y-%m-%d").output()?.stdout)?;
-    publish_undated(folder, &format!("{}-{what}", date.trim()), rows)
-}
+
 
 /// Prints the rows and writes them to `<folder>/<name>.json`, replacing the results of an earlier run.
-pub fn publish_undated(folder: &Path, name: &str, rows: &[Row]) -> Result<PathBuf> {
+pub fn publish(folder: &Path, name: &str, rows: &[Row]) -> Result<PathBuf> {
     print(rows);
     fs::create_dir_all(folder)?;
     let path = folder.join(format!("{name}.json"));

@@ -15,12 +15,12 @@ const RUNS: [(&str, &str); 11] = [
     ("nats", "Queues beside NATS JetStream"),
     ("rabbitmq", "Queues beside RabbitMQ"),
     ("yjs", "Documents beside Hocuspocus and y-websocket"),
-    ("failover", "A host that leads is killed"),
-    ("transfer", "A host that leads is stopped"),
-    ("restart", "A host comes back"),
-    ("waiting", "A million items wait"),
-    ("sustained", "Batches for minutes"),
-    ("nats-sustained", "Batches for half a minute, beside NATS JetStream"),
+    ("failover", "The leader's host is killed"),
+    ("transfer", "The leader's host is stopped"),
+    ("restart", "A host restarts"),
+    ("waiting", "A queue of a million items"),
+    ("sustained", "Sustained load"),
+    ("nats-sustained", "Sustained load beside NATS JetStream"),
 ];
 const NAME: &str = "README.md";
 
@@ -32,17 +32,15 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
     }
     names.sort();
     let mut page = String::from(
-        "# Results\n\nThe newest run of each kind, made by `cargo xtask bench summary`. \
-         [What is measured, how, and what it says](../README.md).\n",
+        "# Results\n\nThe latest run of each benchmark, written by `cargo xtask bench summary`. \
+         [Method and interpretation](../README.md).\n",
     );
     for (run, title) in RUNS {
-        let Some(name) = newest(&names, run) else { continue };
+        let Some(name) = names.iter().find(|name| **name == format!("{run}.json")) else { continue };
         let text = fs::read(folder.join(name)).with_context(|| format!("cannot read {name}"))?;
         let rows: Vec<Row> = serde_json::from_slice(&text).with_context(|| format!("{name} has other rows"))?;
         let Some(first) = rows.first() else { continue };
-        // A result file that each run overwrites has no date in its name.
-        let day = if name == undated(run) { String::new() } else { format!("{}, ", &name[..DATE]) };
-        write!(page, "\n## {title}\n\n{day}{}, commit {} ([rows]({name})).\n\n", first.machine, first.commit)?;
+        write!(page, "\n## {title}\n\n{}, commit {} ([rows]({name})).\n\n", first.machine, first.commit)?;
         let plots: Vec<_> = names.iter().filter(|name| is_plot_of(name, run)).collect();
         for plot in &plots {
             writeln!(page, "![{}]({plot})", plot.trim_end_matches(".svg").replace('-', " "))?;
@@ -55,19 +53,6 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
     let path = folder.join(NAME);
     fs::write(&path, page)?;
     Ok(path)
-}
-
-/// Length of a date such as `2026-12-18`.
-const DATE: usize = 10;
-
-fn newest<'a>(names: &'a [String], run: &str) -> Option<&'a str> {
-    let is_its = |name: &&str| **name == undated(run) || name.get(DATE..) == Some(&format!("-{run}.json"));
-    names.iter().map(String::as_str).rfind(is_its)
-}
-
-/// Returns the name of the result file that each run of this benchmark overwrites.
-fn undated(run: &str) -> String {
-    format!("{run}.json")
 }
 
 /// True if the file is a plot to show for benchmark `run`. Plots of single sustained workloads are left out.
@@ -148,18 +133,7 @@ mod tests {
         Ok(())
     }
 
-    #[test]
-    fn the_newest_run_counts_and_parts_of_others_do_not() {
-        let names = ["2026-11-20-all.json", "2026-12-18-all.json", "2026-12-19-all-again.json"].map(String::from);
-        assert_eq!(newest(&names, "all"), Some("2026-12-18-all.json"));
-        assert_eq!(newest(&names, "yjs"), None);
-    }
 
-    #[test]
-    fn an_overwritten_file_counts_and_those_of_single_works_do_not() {
-        let names = ["nats-sustained.json", "sustained-backlog.json", "sustained.json"].map(String::from);
-        assert_eq!(newest(&names, "sustained"), Some("sustained.json"));
-        assert_eq!(newest(&names, "nats-sustained"), Some("nats-sustained.json"));
-        assert_eq!(newest(&names, "nats"), None);
-    }
+
+
 }

@@ -76,7 +76,7 @@ pub async fn run(arguments: &[String]) -> Result<()> {
     let name = options.only.map_or_else(|| "sustained".to_owned(), |work| format!("sustained-{work}"));
     if !measured.is_empty() {
         let rows: Vec<_> = measured.iter().flat_map(Measured::rows).collect();
-        let path = report::publish_undated(Path::new(RESULTS), &name, &rows)?;
+        let path = report::publish(Path::new(RESULTS), &name, &rows)?;
         let plot = timeline::draw(Path::new(RESULTS), &format!("{name}-latency"), &measured)?;
         println!("\n{}\n{}\n{}", report::machine(), path.display(), plot.display());
     }

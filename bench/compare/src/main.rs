@@ -58,7 +58,7 @@ async fn run(what: &str) -> Result<()> {
     }
     if is_sustained {
         let rows = sustained::run().await?;
-        let path = report::publish_undated(Path::new(RESULTS), "nats-sustained", &rows)?;
+        let path = report::publish(Path::new(RESULTS), "nats-sustained", &rows)?;
         println!("\n{}\n{}", report::machine(), path.display());
         return Ok(());
     }
@@ -69,11 +69,8 @@ async fn run(what: &str) -> Result<()> {
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
-    let path = if before::is_asked() {
-        report::publish_undated(Path::new(RESULTS), &format!("{what}-before"), &rows)?
-    } else {
-        report::publish(Path::new(RESULTS), what, &rows)?
-    };
+    let name = if before::is_asked() { format!("{what}-before") } else { what.to_owned() };
+    let path = report::publish(Path::new(RESULTS), &name, &rows)?;
     println!("\n{}\n{}", report::machine(), path.display());
     Ok(())
 }
