@@ -101,8 +101,6 @@ impl Row {
     }
 }
 
-
-
 /// Prints the rows and writes them to `<folder>/<name>.json`, replacing the results of an earlier run.
 pub fn publish(folder: &Path, name: &str, rows: &[Row]) -> Result<PathBuf> {
     print(rows);

@@ -51,7 +51,8 @@ impl Source {
             let line = index + 1;
             index += block.len();
             let Some(marker) = marker(block[0]) else { continue };
-            let prose: Vec<&str> = outside_code(block.iter().map(|line| line[marker.len()..].trim())).flatten().collect();
+            let prose: Vec<&str> =
+                outside_code(block.iter().map(|line| line[marker.len()..].trim())).flatten().collect();
             let code = lines[index..].iter().find(|line| !line.starts_with("#[")).filter(|_| marker != "//!");
             comments.push(Passage {
                 line,
@@ -105,8 +106,7 @@ mod tests {
     #[test]
     fn comment_is_joined_without_its_examples_and_paired_with_its_code() {
         let text = "/// Adds\n/// one.\n/// ```\n/// add();\n/// ```\n#[inline]\nfn add() {\n    // Wraps.\n    x\n}";
-        let expected =
-            [(1, "Adds one.".into(), true, "fn add() {".into()), (8, "Wraps.".into(), false, "x".into())];
+        let expected = [(1, "Adds one.".into(), true, "fn add() {".into()), (8, "Wraps.".into(), false, "x".into())];
         assert_eq!(passages("a.rs", text), expected);
     }
 

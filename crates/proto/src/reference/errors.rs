@@ -39,8 +39,7 @@ struct Told {
 }
 
 pub fn page(reasons: &[(ErrorReason, String)]) -> String {
-    let mut page =
-        INTRODUCTION.to_owned() + &head(["reason", "code", "meaning", "retry", "remedy", "metadata"]);
+    let mut page = INTRODUCTION.to_owned() + &head(["reason", "code", "meaning", "retry", "remedy", "metadata"]);
     for (reason, comment) in reasons.iter().filter(|(reason, _)| *reason != ErrorReason::Unspecified) {
         let told = Told::read(comment).unwrap_or_else(|| panic!("the comment of {reason:?} names no code: {comment}"));
         let name = reason.as_str_name().trim_start_matches("ERROR_REASON_");

@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn draw_depends_only_on_the_seed_and_repeats_no_text() {
-        let item = |number: u32| Item { location: String::new(), text: (number % 50).to_string(), context: String::new() };
+        let item =
+            |number: u32| Item { location: String::new(), text: (number % 50).to_string(), context: String::new() };
         let drawn = |count, seed| draw((0..100).map(item), count, seed);
         assert_eq!(drawn(10, 1), drawn(10, 1));
         assert_ne!(drawn(10, 1), drawn(10, 2));
