@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_level_when_all_applied_the_same() {
+    fn hosts_are_caught_up_when_applied_indexes_match() {
         let host = |applied| (0..u32::from(SHARDS)).map(|shard| (shard, Some(applied))).collect::<BTreeMap<_, _>>();
         let shards = usize::from(SHARDS);
         assert!(is_level(&[host(4), host(4), host(4)], shards));

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plot_has_its_lines_and_says_what_they_are() {
+    fn plot_svg_contains_lines_labels_and_legend() {
         let mut plot = Plot::new("cost", "What it costs", "rooms", "MiB");
         for (x, y) in [(10.0, 60.0), (10_000.0, 90.0)] {
             plot.add("host", x, y);

@@ -37,14 +37,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ratio_is_taken_within_rounds_and_not_of_medians() {
+    fn ratio_is_the_median_of_per_round_ratios() {
         let ratios = Ratios::of([100.0, 10.0, 90.0], [50.0, 20.0, 30.0]);
         assert_eq!(ratios.median(), 2.0);
         assert_eq!(ratios.each(), "rounds 2.00 0.50 3.00");
     }
 
     #[test]
-    fn the_middle_of_nothing_is_not_a_number() {
+    fn median_of_no_values_is_nan() {
         assert!(median([]).is_nan());
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
     }

@@ -112,14 +112,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_as_long_as_they_mean_something() {
+    fn numbers_are_rounded_by_magnitude_with_thousands_separators() {
         let numbers = [0.1 + 0.2, 100.0, 1_000.0, 1_234_567.0];
         assert_eq!(numbers.map(thousands), ["0.3", "100", "1,000", "1,234,567"]);
         assert_eq!([0.0234, 2.5, 444.4, 82_659.3].map(shown), ["0.0234", "2.50", "444", "82,659"]);
     }
 
     #[test]
-    fn a_work_has_one_line_with_all_that_it_took() -> Result<()> {
+    fn table_folds_cost_rows_into_the_line_of_their_workload() -> Result<()> {
         let row = |work: &str, value| Row::new(work, "window=1", value, "us/op");
         let table = table(&[row("send", 9.0), row("send: CPU leader", 4.0), row("sender", 1.0)])?;
         let lines: Vec<&str> = table.lines().skip(2).collect();

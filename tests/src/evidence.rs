@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_did_not_happen_is_no_evidence() {
+    fn check_fails_until_required_events_occurred() {
         let mut evidence = Evidence::default();
         evidence.require("kill", 2);
         evidence.saw("kill");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_failover_is_a_split_vote_and_two_are_slow() {
+    fn check_allows_one_slow_failover_but_not_two_or_a_slow_median() {
         let mut evidence = Evidence::default();
         for took in [1_700, 3_300, 1_500, 1_600] {
             evidence.failover(Duration::from_millis(took));

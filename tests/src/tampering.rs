@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_changed_one_bit_each_while_any_are_left() {
+    fn tamper_flips_one_bit_per_marker_up_to_the_limit() {
         let (left, changed) = (AtomicU64::new(2), AtomicU64::new(0));
         let mut piece = b"a genuine, genuine and genuine body".to_vec();
         tamper(&mut piece, &left, &changed);

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_generated_trace_rebuilds_its_own_end() {
+    fn replaying_a_generated_trace_gives_its_final_text() {
         let trace = generate(7, 2_000);
         let mut text = Text::default();
         for patch in trace.transactions.iter().flat_map(|transaction| &transaction.patches) {

@@ -148,8 +148,8 @@ fn the_chart_renders_the_golden_manifests() -> Result<()> {
 }
 
 #[test]
-fn kubernetes_knows_every_field_of_the_manifests() -> Result<()> {
-    let Some(kit) = kit("kubernetes_knows_every_field_of_the_manifests") else { return Ok(()) };
+fn manifests_pass_strict_kubernetes_schema_validation() -> Result<()> {
+    let Some(kit) = kit("manifests_pass_strict_kubernetes_schema_validation") else { return Ok(()) };
     for (case, version) in CASES.into_iter().flat_map(|case| KUBERNETES.map(|version| (case, version))) {
         let mut command = Command::new(&kit.python);
         command.args(["-m", "kubernetes_validate", "--strict", "-k", version]).arg(golden(case));
@@ -163,8 +163,8 @@ fn kubernetes_knows_every_field_of_the_manifests() -> Result<()> {
 }
 
 #[test]
-fn values_that_make_no_sense_are_refused_by_their_path() -> Result<()> {
-    let Some(kit) = kit("values_that_make_no_sense_are_refused_by_their_path") else { return Ok(()) };
+fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
+    let Some(kit) = kit("invalid_chart_values_are_refused_with_their_path") else { return Ok(()) };
     for (value, path) in [
         ("hosts.count=0", "/hosts/count"),
         ("hosts.count=\"three\"", "/hosts/count"),
@@ -203,8 +203,8 @@ fn values_that_make_no_sense_are_refused_by_their_path() -> Result<()> {
 }
 
 #[test]
-fn the_notes_name_the_tag_and_warn_of_what_is_missing() -> Result<()> {
-    let Some(kit) = kit("the_notes_name_the_tag_and_warn_of_what_is_missing") else { return Ok(()) };
+fn install_notes_show_the_image_tag_and_warn_of_risky_values() -> Result<()> {
+    let Some(kit) = kit("install_notes_show_the_image_tag_and_warn_of_risky_values") else { return Ok(()) };
     let notes = kit.notes(&["--set", "image.tag=0.2.0"])?;
     ensure!(notes.starts_with("Conclave 0.2.0: 3 host(s)") && !notes.contains("WARNING"), "{notes}");
     ensure!(notes.contains("config.gateway.page=true"), "nothing says how browsers get a page: {notes}");
@@ -225,8 +225,8 @@ fn of_kind<'a>(manifests: &'a [Value], kind: &str) -> Vec<&'a Value> {
 }
 
 #[test]
-fn alerts_ask_for_metrics_of_the_reference() -> Result<()> {
-    let Some(kit) = kit("alerts_ask_for_metrics_of_the_reference") else { return Ok(()) };
+fn alerts_query_only_documented_metrics() -> Result<()> {
+    let Some(kit) = kit("alerts_query_only_documented_metrics") else { return Ok(()) };
     let reference = fs::read_to_string(root().join("docs/telemetry.md"))?;
     let manifests = kit.read(&golden("everything"))?;
     let rules = of_kind(&manifests, "PrometheusRule");
@@ -244,8 +244,8 @@ fn alerts_ask_for_metrics_of_the_reference() -> Result<()> {
 }
 
 #[test]
-fn the_chart_has_the_dashboards_of_deploy() -> Result<()> {
-    let Some(kit) = kit("the_chart_has_the_dashboards_of_deploy") else { return Ok(()) };
+fn chart_dashboards_equal_those_in_the_deploy_folder() -> Result<()> {
+    let Some(kit) = kit("chart_dashboards_equal_those_in_the_deploy_folder") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let manifests = folder.path().join("manifests.yaml");
     fs::write(&manifests, kit.render(&["--set", "monitoring.dashboards.enabled=true"])?)?;
@@ -313,8 +313,8 @@ fn containers(pod: &Value) -> Vec<&Value> {
 }
 
 #[test]
-fn every_container_runs_without_rights() -> Result<()> {
-    let Some(kit) = kit("every_container_runs_without_rights") else { return Ok(()) };
+fn every_container_runs_unprivileged() -> Result<()> {
+    let Some(kit) = kit("every_container_runs_unprivileged") else { return Ok(()) };
     for case in CASES {
         let manifests = kit.read(&golden(case))?;
         let pods = pods(&manifests);
@@ -382,8 +382,8 @@ fn options() -> Result<BTreeSet<String>> {
 }
 
 #[test]
-fn the_chart_sets_options_that_there_are_and_can_set_them_all() -> Result<()> {
-    let Some(kit) = kit("the_chart_sets_options_that_there_are_and_can_set_them_all") else { return Ok(()) };
+fn chart_options_match_the_options_of_the_binary() -> Result<()> {
+    let Some(kit) = kit("chart_options_match_the_options_of_the_binary") else { return Ok(()) };
     let manifests = kit.read(&golden("everything"))?;
     let mut set = BTreeSet::new();
     for name in ["host", "gateway"] {
@@ -406,8 +406,8 @@ fn the_chart_sets_options_that_there_are_and_can_set_them_all() -> Result<()> {
 }
 
 #[test]
-fn the_binary_takes_the_settings_of_the_manifests() -> Result<()> {
-    let Some(kit) = kit("the_binary_takes_the_settings_of_the_manifests") else { return Ok(()) };
+fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
+    let Some(kit) = kit("the_binary_accepts_the_settings_in_the_manifests") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let token = folder.path().join("token");
     fs::write(&token, CLUSTER_TOKEN)?;
@@ -470,8 +470,8 @@ impl Drop for Installed {
 }
 
 #[test]
-fn an_upgrade_keeps_what_a_cluster_cannot_change() -> Result<()> {
-    let Some(kit) = kit("an_upgrade_keeps_what_a_cluster_cannot_change") else { return Ok(()) };
+fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
+    let Some(kit) = kit("helm_upgrade_refuses_changes_to_immutable_settings") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let manifest = folder.path().join("installed.yaml");
     let first = kit.render(&[])?;

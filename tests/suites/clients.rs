@@ -257,21 +257,21 @@ fn rust_recovers_within_20_s_from_dropped_packets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn python_loses_nothing_with_a_host_and_the_gateway() {
-    play("python_loses_nothing_with_a_host_and_the_gateway", &PYTHON).await;
+async fn python_client_loses_nothing_when_host_and_gateway_are_killed() {
+    play("python_client_loses_nothing_when_host_and_gateway_are_killed", &PYTHON).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_loses_nothing_with_a_host_and_the_gateway() {
-    play("node_loses_nothing_with_a_host_and_the_gateway", &NODE).await;
+async fn node_client_loses_nothing_when_host_and_gateway_are_killed() {
+    play("node_client_loses_nothing_when_host_and_gateway_are_killed", &NODE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn go_loses_nothing_with_a_host_and_the_gateway() {
-    play("go_loses_nothing_with_a_host_and_the_gateway", &GO).await;
+async fn go_client_loses_nothing_when_host_and_gateway_are_killed() {
+    play("go_client_loses_nothing_when_host_and_gateway_are_killed", &GO).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn java_loses_nothing_with_a_host_and_the_gateway() {
-    play("java_loses_nothing_with_a_host_and_the_gateway", &JAVA).await;
+async fn java_client_loses_nothing_when_host_and_gateway_are_killed() {
+    play("java_client_loses_nothing_when_host_and_gateway_are_killed", &JAVA).await;
 }

@@ -52,10 +52,10 @@ const HARMLESS: &str = "damage that did not matter";
 const HIDDEN: &str = "damage that nobody has read, taken back";
 
 #[test]
-fn damage_is_never_served_and_always_mended() {
+fn damaged_data_is_never_served_and_the_host_repairs_itself() {
     let damages = size(DAMAGES_VARIABLE, DAMAGES);
     let within = START_WITHIN + DAMAGE_WITHIN * damages as u32;
-    enclosed("damage_is_never_served_and_always_mended", &[], within, || run(damages));
+    enclosed("damaged_data_is_never_served_and_the_host_repairs_itself", &[], within, || run(damages));
 }
 
 async fn run(damages: u64) -> Result<()> {

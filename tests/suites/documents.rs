@@ -101,7 +101,7 @@ async fn read_by_others(cluster: &Cluster, room: &str, end: &str) -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paper_typed_into_a_document_survives_the_loss_of_its_host() {
+async fn a_paper_typed_into_a_document_survives_a_leader_kill() {
     type_and_compare("paper", by_one_author(trace::load("automerge-paper", 40_000).expect("a trace"))).await;
 }
 

@@ -73,7 +73,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_store_comes_back_by_itself_and_an_older_copy_is_refused() -> Result<()> {
+async fn a_lost_store_is_rebuilt_and_an_older_folder_copy_is_refused() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(3, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;
@@ -175,7 +175,7 @@ fn identity(folder: &Path, fact: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn a_host_that_is_its_whole_cluster_says_what_it_lost() -> Result<()> {
+async fn a_single_host_that_lost_its_store_refuses_to_start() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(1, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;
@@ -217,7 +217,7 @@ async fn waits_for_store(process: &Process) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_on_the_folder_of_a_running_one_serves_once_that_has_ended() -> Result<()> {
+async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(3, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;
@@ -241,7 +241,7 @@ async fn a_host_on_the_folder_of_a_running_one_serves_once_that_has_ended() -> R
 }
 
 #[tokio::test]
-async fn a_host_on_the_folder_of_one_that_goes_on_ends_and_harms_nothing() -> Result<()> {
+async fn a_second_host_on_a_folder_in_use_exits_without_changing_it() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(1, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;

@@ -129,7 +129,7 @@ async fn lose_host(cluster: Arc<Mutex<Cluster>>, room: &str, until: Instant) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn twenty_lively_members_agree_on_everything_after_the_loss_of_their_host() {
+async fn twenty_active_members_converge_after_a_leader_kill() {
     with_cluster(|cluster| async move {
         let observer = cluster.lock().await.client_with_room("observer", "lively").await?;
         let mut members = Vec::new();
@@ -206,7 +206,7 @@ async fn twenty_lively_members_agree_on_everything_after_the_loss_of_their_host(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_dies_disappears_within_its_lease() {
+async fn a_crashed_participant_is_removed_when_its_lease_expires() {
     with_cluster(|cluster| async move {
         let client = cluster.lock().await.client_with_room("mortal", "leases").await?;
         let session = Session::open(&client, "rooms/leases").await?;

@@ -78,8 +78,8 @@ fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
 
 /// Catches the planted bug that counts failed appends towards the quorum.
 #[test]
-fn a_leader_alone_acknowledges_nothing() {
-    with_faults("a_leader_alone_acknowledges_nothing", plain(), &SOUND, async |site| {
+fn a_leader_without_a_quorum_acknowledges_nothing() {
+    with_faults("a_leader_without_a_quorum_acknowledges_nothing", plain(), &SOUND, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         infect(site).await?;
         receipts.send(5).await?;
@@ -98,8 +98,8 @@ fn a_leader_alone_acknowledges_nothing() {
 
 /// Catches the planted bug that accepts an ack without checking its attempt number.
 #[test]
-fn an_attempt_whose_lease_ended_settles_nothing() {
-    with_faults("an_attempt_whose_lease_ended_settles_nothing", Layout::plain(1, 1), &[], async |site| {
+fn an_ack_is_stale_after_its_item_was_redelivered() {
+    with_faults("an_ack_is_stale_after_its_item_was_redelivered", Layout::plain(1, 1), &[], async |site| {
         let client = site.cluster().client_with_room("consumer", ROOM).await?;
         let queue = format!("rooms/{ROOM}/queues/fenced");
         let items = vec![NewItem { body: "work".into(), ..Default::default() }];
@@ -247,7 +247,7 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
 
 /// Catches the planted bug that installs a snapshot which was corrupted in transit.
 #[test]
-fn a_snapshot_that_changed_on_its_way_is_refused() {
+fn a_snapshot_corrupted_in_transit_is_refused() {
     const BEHIND: usize = 2;
     /// Numbers of marked and unmarked items, enough for two log compactions. Only unmarked items remain in the log
     /// afterwards, so the proxy corrupts no log entries.
@@ -264,7 +264,7 @@ fn a_snapshot_that_changed_on_its_way_is_refused() {
         Ok(place)
     };
     let site = || Site::start_on(plain(), furnish);
-    on_site("a_snapshot_that_changed_on_its_way_is_refused", plain(), site, async |site| {
+    on_site("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
         let tampering = Tampering::start(site.cluster().host_address(BEHIND), listen.clone())?;
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         let end = log_end(site.cluster()).await?;

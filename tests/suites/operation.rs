@@ -125,7 +125,7 @@ impl Terminal {
 }
 
 #[tokio::test]
-async fn the_printed_commands_work_as_printed() -> Result<()> {
+async fn the_commands_printed_by_dev_run_successfully() -> Result<()> {
     within(async {
         let dev = Dev::start(&["--ephemeral"]).await?;
         ensure!(dev.folder.exists(), "{} does not exist", dev.folder.display());
@@ -161,7 +161,7 @@ async fn the_printed_commands_work_as_printed() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_data_folder_keeps_its_items_and_belongs_to_its_cluster() -> Result<()> {
+async fn a_data_folder_survives_restarts_and_refuses_other_clusters() -> Result<()> {
     within(async {
         let folder = TempDir::new()?;
         let data = folder.path().join("data");
@@ -219,7 +219,7 @@ async fn hosts_refuse_it(data: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn one_host_is_enough() -> Result<()> {
+async fn dev_with_one_host_sends_and_receives_items() -> Result<()> {
     within(async {
         let dev = Dev::start(&["--ephemeral", "--hosts", "1", "--shards", "4"]).await?;
         dev.run(&["rooms", "create", "small"]).await?;
@@ -232,7 +232,7 @@ async fn one_host_is_enough() -> Result<()> {
 }
 
 #[tokio::test]
-async fn contradictions_and_misspellings_are_refused_with_a_remedy() -> Result<()> {
+async fn conflicting_or_misspelled_options_are_refused_with_a_hint() -> Result<()> {
     within(async {
         let folder = TempDir::new()?;
         let path = |name: &str| folder.path().join(name).to_str().map(str::to_owned).context("a path");
@@ -265,7 +265,7 @@ async fn contradictions_and_misspellings_are_refused_with_a_remedy() -> Result<(
 }
 
 #[tokio::test]
-async fn the_version_names_release_commit_and_data_format() -> Result<()> {
+async fn version_command_prints_release_commit_and_data_format() -> Result<()> {
     within(async {
         let output = printed(&Command::new(binary()?).arg("version").output().await?)?;
         let lines: Vec<&str> = output.lines().collect();
@@ -283,7 +283,7 @@ async fn the_version_names_release_commit_and_data_format() -> Result<()> {
 const IN_FLIGHT: usize = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_that_is_told_to_stop_hands_over_and_nobody_notices() -> Result<()> {
+async fn sigterm_hands_over_leadership_without_breaking_sessions() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(3, 4).await?;
         let client = cluster.client_with_room("sender", "busy").await?;

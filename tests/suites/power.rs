@@ -51,10 +51,10 @@ const LAYOUT: Layout = Layout {
 };
 
 #[test]
-fn no_power_cut_loses_what_was_acknowledged() {
+fn power_cuts_lose_no_acknowledged_write() {
     let cuts = size(CUTS_VARIABLE, CUTS);
     let within = START_WITHIN + CUT_WITHIN * cuts as u32;
-    enclosed("no_power_cut_loses_what_was_acknowledged", &LAYOUT.needs(), within, || run(cuts));
+    enclosed("power_cuts_lose_no_acknowledged_write", &LAYOUT.needs(), within, || run(cuts));
 }
 
 async fn run(cuts: u64) -> Result<()> {

@@ -170,7 +170,7 @@ fn of_kind(which: impl Fn(Like) -> bool) -> BTreeSet<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_in_a_queue_survives_the_loss_of_its_leader() {
+async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
     with_cluster(|cluster| async move {
         let client = cluster.lock().await.client_with_room("worker", ROOM).await?;
         let settings =

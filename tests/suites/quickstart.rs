@@ -186,21 +186,21 @@ async fn type_page(path: &str, program: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_readme_works_as_typed() -> Result<()> {
+async fn the_readme_commands_print_the_documented_output() -> Result<()> {
     within(type_page("README.md", &binary()?)).await
 }
 
 #[tokio::test]
-async fn the_quick_start_works_as_typed() -> Result<()> {
+async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
     within(type_page("docs/quickstart.md", &binary()?)).await
 }
 
 #[tokio::test]
-async fn the_quick_start_works_with_what_the_packages_install() -> Result<()> {
+async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let dpkg = Command::new("dpkg-deb").arg("--version").stdout(Stdio::null()).status().await;
     if let Err(error) = dpkg {
         let reason = anyhow::Error::from(error).context("dpkg-deb cannot be run");
-        say_skipped("the_quick_start_works_with_what_the_packages_install", &reason);
+        say_skipped("the_quick_start_works_with_the_packaged_binary", &reason);
         return Ok(());
     }
     let folder = TempDir::new()?;
@@ -271,7 +271,7 @@ async fn problems(cluster: &Cluster, token: &str, listen: &str) -> Result<Vec<St
 }
 
 #[tokio::test]
-async fn the_doctor_finds_what_would_keep_a_gateway_from_serving() -> Result<()> {
+async fn doctor_reports_a_wrong_token_and_a_port_in_use() -> Result<()> {
     within(async {
         let cluster = Cluster::start(1, 4).await?;
         cluster.client_with_room("dev", "born").await?;
@@ -291,7 +291,7 @@ async fn the_doctor_finds_what_would_keep_a_gateway_from_serving() -> Result<()>
 }
 
 #[test]
-fn the_book_lists_every_page() -> Result<()> {
+fn the_docs_summary_lists_every_page() -> Result<()> {
     let docs = of_checkout("docs")?;
     let summary = std::fs::read_to_string(docs.join("SUMMARY.md"))?;
     for folder in ["", "adr/", "design/"] {
@@ -308,7 +308,7 @@ fn the_book_lists_every_page() -> Result<()> {
 }
 
 #[test]
-fn a_page_is_read_as_commands_and_what_they_print() {
+fn markdown_is_parsed_into_commands_and_expected_output() {
     let page = "Type\n```sh\nconclave a\nconclave b\n```\nand see\n```text\none  …\n```\n```toml\n[x]\n```\n```sh\nconclave c\n```\n";
     let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
     let first = Step { commands: texts(&["conclave a", "conclave b"]), shown: texts(&["one  …"]) };
@@ -316,7 +316,7 @@ fn a_page_is_read_as_commands_and_what_they_print() {
 }
 
 #[test]
-fn what_differs_from_run_to_run_is_passed_over_and_nothing_else() {
+fn output_matching_ignores_only_ellipses_spacing_and_extra_lines() {
     for shown in ["jobs    1   acked", "jobs … acked", "…", "jobs …", "… 1 …"] {
         assert!(is_like("jobs  1  acked", shown), "{shown}");
     }

@@ -208,8 +208,8 @@ async fn series(prometheus: &str, query: &str) -> Result<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn prometheus_likes_every_page_and_has_data_for_every_panel() -> Result<()> {
-    let test = "prometheus_likes_every_page_and_has_data_for_every_panel";
+async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()> {
+    let test = "metrics_pass_promtool_and_every_dashboard_panel_has_data";
     if Command::new("promtool").arg("--version").output().is_err() {
         say_skipped(test, &anyhow!("there is no promtool (Debian: prometheus)"));
         return Ok(());

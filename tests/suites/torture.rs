@@ -28,17 +28,17 @@ fn options(lasts: Duration, layout: Layout) -> Options {
 }
 
 #[test]
-fn whatever_fails_nothing_acknowledged_is_lost() {
+fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
     let seconds = std::env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
     let lasts = Duration::from_secs(seconds);
     let layout = Layout::full(HOSTS, SHARDS);
-    enclosed("whatever_fails_nothing_acknowledged_is_lost", &layout.needs(), lasts + AROUND_IT, || {
+    enclosed("random_faults_of_all_kinds_lose_no_acknowledged_write", &layout.needs(), lasts + AROUND_IT, || {
         torture::run(options(lasts, layout))
     });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whichever_processes_fail_nothing_acknowledged_is_lost() {
+async fn random_process_faults_lose_no_acknowledged_write() {
     let run = torture::run(Options { report: None, ..options(PROCESSES_ALONE, Layout::plain(HOSTS, SHARDS)) });
     let ended = tokio::time::timeout(PROCESSES_ALONE + AROUND_IT, run).await.expect("the run took too long");
     ended.expect("nothing is lost");

@@ -20,7 +20,7 @@ fn report(what: &str, progress: &Progress) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_typed_paper_survives_the_loss_of_its_host() {
+async fn an_editing_trace_sent_through_a_queue_survives_a_leader_kill() {
     with_cluster(|cluster| async move {
         let Trace { end, transactions } = trace::load("automerge-paper", 40_000)?;
         let count = transactions.len() as u64;

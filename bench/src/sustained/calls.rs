@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn call_gives_up_when_the_delay_ends_after_the_time() {
+    async fn call_gives_up_when_the_retry_delay_passes_the_deadline() {
         let overloaded = Failure::Overloaded(Duration::from_secs(20));
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (0, 1, 1));

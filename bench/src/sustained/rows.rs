@@ -104,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_phase_misses_no_gate_whatever_the_highest_rate_did() {
+    fn targets_apply_only_to_the_fixed_rate_phase() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(49)));
         assert!(missed(loaded(calls, 0)).is_empty());
     }
 
     #[test]
-    fn one_stall_with_a_lost_leader_misses_its_gates_and_not_p99() {
+    fn one_leader_loss_misses_max_latency_and_election_targets_but_not_p99() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(5)));
         calls.fail(Duration::from_secs(2), Failure::OutcomeUnknown("the leader was lost".to_owned()));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_behind_their_schedule_miss_only_the_gates_that_count_from_the_due_time() {
+    fn late_clients_miss_only_the_targets_measured_from_the_scheduled_time() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(300)));
         calls.answered_us.record_n(20_000, 1_000).unwrap();

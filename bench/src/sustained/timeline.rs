@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn svg_has_a_titled_panel_for_each_work() {
+    fn svg_has_a_titled_panel_for_each_workload() {
         let panel = |title: &str| Panel {
             title: title.to_owned(),
             paced_from: 60.0,

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readings_keep_the_last_sample_and_the_largest_figures() {
+    fn readings_keep_the_last_sample_and_the_peak_values() {
         let sample = |memory_mib, sst_files| Sample { memory_mib, sst_files, free_disk_bytes: 1 };
         let mut readings = Readings::default();
         for sample in [sample(300.0, 20), sample(200.0, 40), sample(250.0, 30)] {

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_finds_each_work_by_the_name_it_prints() {
+    fn parse_accepts_the_display_name_of_each_workload() {
         for work in Work::all() {
             assert_eq!(parse(&work.to_string()).unwrap(), Options { only: Some(work), is_long: false });
         }
@@ -139,13 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn parse_refuses_unknown_and_second_works() {
+    fn parse_rejects_an_unknown_or_a_second_workload() {
         assert!(parse("64KiB").unwrap_err().to_string().contains("128Bx1, 128Bx64"));
         assert!(parse("backlog 128Bx1").is_err());
     }
 
     #[test]
-    fn length_is_an_hour_for_one_long_work_unless_set() {
+    fn long_option_extends_durations_unless_overridden() {
         let lengths = |is_long, set| Work::all().map(|work| work.length(is_long, set).as_secs()).collect::<Vec<_>>();
         assert_eq!(lengths(false, None), [180, 180, 180, 180, 180, 180, 900]);
         assert_eq!(lengths(true, None), [600, 600, 600, 3_600, 600, 600, 900]);

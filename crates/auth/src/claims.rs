@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_granted_is_denied() {
+    fn default_rights_deny_every_operation() {
         let queue = "jobs".parse().expect("a queue");
         let nothing = claims(OpenRooms::All, Rights::default());
         assert!(!nothing.may_read_rooms() && !nothing.may_write_rooms() && !nothing.may_list_rooms());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn an_admin_may_do_everything_but_only_in_open_rooms() {
+    fn admin_has_all_rights_but_only_in_granted_rooms() {
         let (mine, other): (RoomName, RoomName) = ("mine".parse().expect("a room"), "other".parse().expect("a room"));
         let admin = claims(OpenRooms::One(mine.clone()), Rights::admin());
         assert!(admin.may_write_rooms() && admin.may_send(&"jobs".parse().expect("a queue")));
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn named_queues_are_exact_names() {
+    fn queue_grant_matches_only_the_exact_name() {
         let only = Queues::Only(BTreeSet::from(["jobs".parse().expect("a queue")]));
         let rights = Rights { queues: QueueRights { send: only, ..Default::default() }, ..Default::default() };
         let claims = claims(OpenRooms::All, rights);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn messaging_rights_are_apart() {
+    fn messaging_send_right_does_not_imply_other_messaging_rights() {
         let messaging = MessagingRights { send: true, ..Default::default() };
         let sender = claims(OpenRooms::All, Rights { messaging, ..Default::default() });
         assert!(sender.may_send_messages() && !sender.may_broadcast());
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_path_that_matches_decides() {
+    fn first_matching_path_pattern_decides_access() {
         let claims = syncing(&[("notes/private", true), ("notes/*", false), ("*", true)]);
         for (text, edits) in [("notes/private", false), ("notes/private/a", true), ("notes/b", true), ("other", false)]
         {
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn all_documents_and_none() {
+    fn sync_rights_can_grant_all_documents_or_none() {
         let all = claims(OpenRooms::All, Rights { sync: SyncRights::All, ..Default::default() });
         assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_some());
         let none = syncing(&[]);
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_survive_their_text() {
+    fn roles_round_trip_through_strings() {
         for role in [Role::User, Role::Agent, Role::Tool] {
             assert_eq!(role.to_string().parse(), Ok(role));
         }

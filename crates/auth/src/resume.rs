@@ -99,7 +99,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_signed_token_comes_back_as_it_was() {
+    fn resume_token_round_trips_through_sign_and_verify() {
         assert_eq!(ResumeToken::verify(&SECRET, &token().sign(&SECRET)), Ok(token()));
     }
 
@@ -116,7 +116,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn signed_bytes_of_another_form_are_refused() {
+    fn signed_but_malformed_resume_token_is_rejected() {
         for body in [vec![], vec![0; 42], vec![0xff; 60]] {
             assert!(ResumeToken::verify(&SECRET, &seal::seal(&SECRET, LABEL, body)).is_err());
         }

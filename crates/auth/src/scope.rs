@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_names_bound_a_section() {
+    fn queue_name_lists_restrict_queue_rights() {
         let rights =
             rights(r#"{"queues": {"send": ["a", "b"], "receive": [], "list": false}, "storage": {"paths": 1}}"#);
         let names = ["a", "b"].map(|name| name.parse().expect("a queue"));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn messaging_and_paths_are_read_as_they_are_written() {
+    fn messaging_and_sync_sections_round_trip() {
         let rights = rights(
             r#"{"messaging": {"broadcast": false, "read": false},
                 "sync": {"paths": [{"path": "a", "read_only": true}, {"path": "b/*"}]}}"#,
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_grant_documents_survives_its_json() {
+    fn all_sync_rights_round_trip_through_json() {
         let some = vec![SyncPath { pattern: "a*".into(), read_only: true }];
         for sync in [SyncRights::None, SyncRights::All, SyncRights::Paths(vec![]), SyncRights::Paths(some)] {
             let rights = Rights { sync, ..Default::default() };
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_with_an_impossible_name_is_none() {
+    fn scope_with_invalid_queue_name_gives_no_rights() {
         let scope: ApiScope = serde_json::from_str(r#"{"queues": {"send": ["a/b"]}}"#).expect("a scope");
         assert_eq!(scope.rights(), None);
     }

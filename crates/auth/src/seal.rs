@@ -39,7 +39,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_sealed_opens_and_nothing_else(secret: [u8; 32], body: Vec<u8>, at: prop::sample::Index, bit in 0..8u8) {
+        fn only_unmodified_bytes_with_the_same_label_verify(secret: [u8; 32], body: Vec<u8>, at: prop::sample::Index, bit in 0..8u8) {
             let mut sealed = seal(&secret, b"label", body.clone());
             prop_assert_eq!(open(&secret, b"label", &sealed), Some(&body[..]));
             prop_assert_eq!(open(&secret, b"other", &sealed), None);

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn signed_claims_arrive_as_they_were() {
+    fn claims_round_trip_through_sign_and_verify() {
         for claims in [
             claims(),
             Claims { rooms: OpenRooms::All, ..claims() },
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn changed_or_cut_claims_are_forged() {
+    fn modified_or_truncated_claims_are_rejected_as_forged() {
         let signed = sign_claims(&SECRET, &claims(), NOW);
         for at in 0..signed.len() {
             assert_eq!(verify_claims(&SECRET, &signed[..at], NOW), Err(ClaimsError::Forged));
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_count_for_a_minute_and_never_past_the_token() {
+    fn signed_claims_expire_after_a_minute_or_with_the_token() {
         let signed = sign_claims(&SECRET, &claims(), NOW);
         assert!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS)).is_ok());
         assert_eq!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS + 1)), Err(ClaimsError::Expired));
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resume_token_is_no_claims() {
+    fn resume_token_is_rejected_as_signed_claims() {
         let token = crate::resume::tests::token();
         assert_eq!(verify_claims(&SECRET, &token.sign(&SECRET), NOW), Err(ClaimsError::Forged));
     }

@@ -130,7 +130,7 @@ mod tests {
     use crate::flags::{Cli, Command};
 
     #[test]
-    fn it_takes_the_flags_of_the_role() {
+    fn doctor_host_accepts_the_host_flags() {
         let line = "conclave doctor host --data here --output json";
         let Command::Doctor(arguments) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
             panic!("another command")
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_that_does_not_load_is_a_problem_with_its_remedy() {
+    fn invalid_configuration_is_reported_as_a_problem_with_a_fix() {
         let environment = [("CONCLAVE_HOST_LISTN".to_owned(), "127.0.0.1:1".to_owned())];
         let error = config::load_host(&HostFlags::default(), &environment).unwrap_err();
         let found = &misconfigured(&error)[0];
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_does_not_ask_itself() {
+    fn peer_addresses_exclude_the_hosts_own() {
         let hosts: Vec<Address> = ["a:1", "b:1"].iter().filter_map(|text| text.parse().ok()).collect();
         assert_eq!(addresses(&hosts, &hosts[0]), ["b:1"]);
     }

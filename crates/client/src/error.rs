@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_refused_for_good_is_no_loss() {
+    fn permanent_errors_are_not_treated_as_transient() {
         let lost = |status: Status| ClientError::from(status).is_loss();
         assert!(lost(Status::unavailable("connection reset")));
         assert!(lost(Status::unknown("h2 error")));

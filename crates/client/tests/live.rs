@@ -70,7 +70,7 @@ fn status(reason: ErrorReason) -> Body {
 }
 
 #[tokio::test]
-async fn a_resumed_session_sends_its_participant_then_its_subscriptions_then_what_is_unanswered() {
+async fn resume_sends_participant_then_subscriptions_then_unanswered_frames() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     attach(&session, &mut first, "user").await;
@@ -113,7 +113,7 @@ async fn a_resumed_session_sends_its_participant_then_its_subscriptions_then_wha
 }
 
 #[tokio::test]
-async fn credit_is_given_at_once_and_again_with_the_subscription() {
+async fn credit_is_sent_immediately_and_again_on_resubscribe() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     let jobs = subscribe(&session, &mut first, "rooms/lab/queues/jobs").await;
@@ -136,7 +136,7 @@ async fn credit_is_given_at_once_and_again_with_the_subscription() {
 }
 
 #[tokio::test]
-async fn a_stream_that_is_left_for_another_is_broken_off_and_the_last_is_ended() {
+async fn replaced_stream_is_reset_and_the_final_stream_ends_cleanly() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     // The gateway ends its half of the stream while the client's half is still open.
@@ -151,7 +151,7 @@ async fn a_stream_that_is_left_for_another_is_broken_off_and_the_last_is_ended()
 }
 
 #[tokio::test]
-async fn a_reader_that_does_not_read_stops_the_session_and_its_pings_go_on() {
+async fn unread_subscription_stalls_the_session_but_pings_continue() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     attach(&session, &mut attachment, "user").await;
@@ -174,7 +174,7 @@ async fn a_reader_that_does_not_read_stops_the_session_and_its_pings_go_on() {
 }
 
 #[tokio::test]
-async fn a_reader_that_does_not_read_does_not_keep_a_session_from_closing() {
+async fn unread_subscription_does_not_block_closing_the_session() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     let mut log = subscribe(&session, &mut attachment, "rooms/lab/messages").await;
@@ -200,7 +200,7 @@ async fn a_reader_that_does_not_read_does_not_keep_a_session_from_closing() {
 }
 
 #[tokio::test]
-async fn a_dropped_subscription_is_ended_and_not_taken_up_again() {
+async fn dropped_subscription_is_unsubscribed_and_not_resumed() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     let log = subscribe(&session, &mut first, "rooms/lab/messages").await;
@@ -216,7 +216,7 @@ async fn a_dropped_subscription_is_ended_and_not_taken_up_again() {
 }
 
 #[tokio::test]
-async fn a_subscription_given_up_before_its_answer_is_ended_behind_it() {
+async fn cancelled_subscribe_call_unsubscribes_after_the_reply() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     let request = Subscribe { resource: "rooms/lab".to_owned(), ..Default::default() };
@@ -229,7 +229,7 @@ async fn a_subscription_given_up_before_its_answer_is_ended_behind_it() {
 }
 
 #[tokio::test]
-async fn a_refused_subscription_is_an_error_and_one_whose_resource_goes_ends_with_it() {
+async fn subscription_fails_when_rejected_or_when_its_resource_is_deleted() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     let refusal = async {
@@ -250,7 +250,7 @@ async fn a_refused_subscription_is_an_error_and_one_whose_resource_goes_ends_wit
 }
 
 #[tokio::test]
-async fn a_session_that_is_refused_for_good_says_so_to_its_subscriptions() {
+async fn permanent_session_error_is_passed_to_its_subscriptions() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     let mut log = subscribe(&session, &mut attachment, "rooms/lab/messages").await;
@@ -261,7 +261,7 @@ async fn a_session_that_is_refused_for_good_says_so_to_its_subscriptions() {
 }
 
 #[tokio::test]
-async fn a_participant_that_cannot_be_attached_again_is_told() {
+async fn failed_reattach_is_reported_and_not_retried() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     attach(&session, &mut first, "user").await;
@@ -283,7 +283,7 @@ fn element(revision: u64) -> Result<v1::FollowMessagesResponse, Status> {
 }
 
 #[tokio::test]
-async fn a_reconnecting_stream_goes_on_after_its_cursor() {
+async fn reconnecting_stream_resumes_after_its_cursor() {
     let mut gateway = Gateway::start().await;
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
     let request = v1::FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 2 };
@@ -315,7 +315,7 @@ async fn a_reconnecting_stream_goes_on_after_its_cursor() {
 }
 
 #[tokio::test]
-async fn a_plain_stream_ends_with_what_it_was_lost_by() {
+async fn stream_without_reconnect_returns_the_error_and_ends() {
     let mut gateway = Gateway::start().await;
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
     let request = v1::FollowMessagesRequest::default();

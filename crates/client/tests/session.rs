@@ -24,7 +24,7 @@ async fn session(host: &Host) -> Session {
 }
 
 #[tokio::test]
-async fn replies_come_to_the_calls_they_belong_to() {
+async fn replies_are_matched_to_their_calls() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let session = session(&host).await;
@@ -60,7 +60,7 @@ async fn frames_survive_the_loss_of_a_host_in_order_and_once() {
 }
 
 #[tokio::test]
-async fn a_window_larger_than_the_clusters_limit_is_never_in_flight() {
+async fn frames_in_flight_never_exceed_the_clusters_limit() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let session = session(&host).await;
@@ -84,7 +84,7 @@ async fn closing_waits_for_replies_and_acknowledges_them() {
 }
 
 #[tokio::test]
-async fn a_superseded_session_is_not_taken_up_again() {
+async fn superseded_session_is_not_resumed() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
@@ -102,7 +102,7 @@ async fn a_superseded_session_is_not_taken_up_again() {
 }
 
 #[tokio::test]
-async fn a_session_that_cannot_be_taken_up_in_time_says_what_is_unknown() {
+async fn resume_timeout_fails_only_sent_frames_with_outcome_unknown() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -118,7 +118,7 @@ async fn a_session_that_cannot_be_taken_up_in_time_says_what_is_unknown() {
 }
 
 #[tokio::test]
-async fn a_farewell_is_followed_by_a_return() {
+async fn session_reconnects_after_go_away() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let session = session(&host).await;
@@ -130,7 +130,7 @@ async fn a_farewell_is_followed_by_a_return() {
 }
 
 #[tokio::test]
-async fn a_consumer_that_lost_its_host_asks_anew_and_as_it_asked_first() {
+async fn consumer_repeats_its_original_request_after_losing_its_host() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -185,7 +185,7 @@ async fn reconnecting_stream_waits_when_the_cluster_is_overloaded_as_it_is_opene
 }
 
 #[tokio::test]
-async fn refusals_are_typed() {
+async fn errors_carry_their_code_and_reason() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();

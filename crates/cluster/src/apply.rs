@@ -247,7 +247,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn every_command_changes_the_table_once() {
+    fn each_command_changes_the_table_and_repeating_it_does_not() {
         let mut table = None;
         for (count, command) in (1..).zip(commands()) {
             let next = changed(table.as_ref(), &command);
@@ -295,7 +295,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn nothing_comes_before_the_bootstrap() {
+    fn commands_before_bootstrap_are_refused() {
         for command in commands().into_iter().skip(1) {
             assert_eq!(apply(None, &command), Err(MetaRefusal::NotBootstrapped));
         }
@@ -320,7 +320,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_known_node_moves_and_an_address_belongs_to_one() {
+    fn node_can_change_its_address_but_not_take_another_nodes() {
         let table = founded();
         let node = NodeUuid([1; 16]);
         let register =
@@ -335,7 +335,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn keys_are_not_replaced_and_unknown_things_are_refused() {
+    fn replacing_a_token_key_or_activating_an_unknown_shard_is_refused() {
         let table = founded();
         let mut key = table.token_keys.values().next().unwrap().clone();
         key.secret = Secret::new([1; 32]);

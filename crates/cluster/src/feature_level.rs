@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_what_the_oldest_host_understands() {
+    fn feature_level_is_the_minimum_that_all_hosts_support() {
         let table = sample();
         let nodes: Vec<&Node> = table.nodes.values().take(2).collect();
         let [one, two] = nodes[..] else { panic!("two nodes") };

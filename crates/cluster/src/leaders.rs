@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_higher_term_counts_whatever_the_order() {
+    fn leader_hint_with_the_higher_term_wins_in_any_order() {
         let mut hints = LeaderHints::default();
         assert!(hints.merge([hint(1, 4, 10), hint(2, 1, 11)]));
         assert!(!hints.merge([hint(1, 3, 12), hint(1, 4, 10)]));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_survive_the_wire_and_bad_ones_do_not() {
+    fn valid_hints_round_trip_and_invalid_ones_fail_to_decode() {
         assert_eq!(LeaderHint::from_wire(hint(3, 7, 9).to_wire()), Ok(hint(3, 7, 9)));
         assert!(LeaderHint::from_wire(wire::ShardLeader { shard: 70_000, ..hint(3, 7, 9).to_wire() }).is_err());
         assert!(LeaderHint::from_wire(wire::ShardLeader { address: "x".into(), ..hint(3, 7, 9).to_wire() }).is_err());

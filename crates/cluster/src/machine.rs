@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_published_after_it_is_written_and_found_again() {
+    fn table_is_published_after_its_write_and_reloaded_on_open() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
         let (mut machine, watch) = MetaMachine::open(engine.clone()).unwrap();
         let mut writes = WriteBatch::new();
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_replies_and_write_nothing() {
+    fn refused_command_returns_an_error_reply_and_changes_nothing() {
         let (mut machine, mut watch) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
         let later = &commands()[1..2];
         assert_eq!(run(&mut machine, later), vec![Err(MetaRefusal::NotBootstrapped)]);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_split_anywhere_come_to_the_same_bytes() {
+    fn stored_table_does_not_depend_on_how_commands_are_batched() {
         let dump = |splits: &[usize]| {
             let (mut machine, _) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
             let mut rest = commands();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_nobody_understands_stops_the_replica() {
+    fn undecodable_entry_stops_the_metadata_replica() {
         let (mut machine, _) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
         let entry = Committed { index: 7, payload: vec![0xff].into(), awaited: false };
         let stopped = machine.apply(&[entry], &mut WriteBatch::new());

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_member_is_added_waited_for_and_given_the_vote() {
+    fn new_member_is_added_as_learner_and_promoted_once_caught_up() {
         let listed = members(&[1, 2, 9]);
         let added = Step::Add(ReplicaId(9), listed[&ReplicaId(9)].clone());
         assert_eq!(next_step(&status(&[1, 2, 3], &[], &[]), &listed), added);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_stopped_between_its_two_steps_is_completed() {
+    fn change_interrupted_in_joint_consensus_is_completed() {
         let listed = members(&[1, 2, 9]);
         let between = GroupStatus { changing: true, ..status(&[1, 2, 3, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_listed_leaves_first() {
+    fn learners_missing_from_the_table_are_removed_first() {
         let listed = members(&[1, 2, 9]);
         assert_eq!(next_step(&status(&[1, 2, 3], &[7, 8, 9], &[]), &listed), Step::Remove(ids(&[7, 8])));
         assert_eq!(next_step(&status(&[1, 2, 3], &[], &[]), &members(&[])), Step::Done);

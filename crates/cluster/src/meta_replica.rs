@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_record_is_found_again_after_a_crash() {
+    fn recorded_meta_replica_id_survives_a_crash() {
         let engine = MemoryEngine::new();
         assert_eq!(recorded(&engine).expect("readable"), None);
         record(&engine, ReplicaId(1_012)).expect("recorded");

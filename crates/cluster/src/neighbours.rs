@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_wrong_only_if_all_others_are_of_one_other_cluster() {
+    fn folder_is_wrong_only_if_all_peers_report_the_same_other_cluster() {
         let [a, b, c] = [1, 2, 3].map(|byte| ClusterUuid([byte; 16]));
         assert_eq!(judge(&[Some(b), Some(b)], a), Verdict::Theirs(b));
         assert_eq!(judge(&[Some(b), Some(a)], a), Verdict::Ours);

@@ -344,7 +344,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn inconsistent_tables_are_refused_with_the_field() {
+    fn inconsistent_table_error_names_the_field() {
         type Damage = (&'static str, fn(&mut ClusterTable));
         let damages: [Damage; 12] = [
             ("shard_count", |table| table.shards.truncate(3)),

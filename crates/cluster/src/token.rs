@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_counts_for_its_token_purpose_and_parts_alone() {
+    fn proof_is_valid_only_for_the_same_token_purpose_and_data() {
         let token: ClusterToken = "sixteen bytes ok".parse().unwrap();
         let proof = token.proof(Purpose::Probe, &[b"ab", b"c"]);
         assert!(token.is_proof(&proof, Purpose::Probe, &[b"ab", b"c"]));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_hosts_counts() {
+    fn hosts_hash_depends_on_host_order() {
         let list = |hosts: &[&str]| hosts.iter().map(|host| host.to_string()).collect::<Vec<_>>();
         assert_ne!(hosts_hash(&list(&["a:1", "b:1"])), hosts_hash(&list(&["b:1", "a:1"])));
         assert_eq!(from_hex(&hex(&[9; 32])), Some([9; 32]));

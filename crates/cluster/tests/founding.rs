@@ -61,7 +61,7 @@ async fn three_hosts_with_one_list_and_token_become_one_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_host_is_a_cluster() {
+async fn single_host_founds_a_cluster() {
     let seeds = founders(1);
     let hosts = start_all(&seeds).await;
     let table = table_where(hosts[0].cluster.table(), |_| true).await;
@@ -70,7 +70,7 @@ async fn one_host_is_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_host_goes_on_from_its_disk() {
+async fn restarted_host_keeps_its_node_id_and_catches_up() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {
@@ -90,7 +90,7 @@ async fn a_restarted_host_goes_on_from_its_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_list_or_token_is_refused_with_the_reason() {
+async fn founding_fails_if_host_lists_or_tokens_differ() {
     let mut seeds = founders(2);
     let mut hosts = seeds[1].hosts();
     hosts.reverse();
@@ -110,7 +110,7 @@ async fn another_list_or_token_is_refused_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_emptied_host_does_not_stand_in_for_the_lost_replica() {
+async fn founder_with_an_emptied_folder_is_refused_as_an_unknown_node() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {
@@ -127,7 +127,7 @@ async fn an_emptied_host_does_not_stand_in_for_the_lost_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_without_a_metadata_replica_follows_relays_and_proposes() {
+async fn host_without_metadata_replica_serves_the_table_and_can_propose() {
     let seeds = founders(4);
     let hosts = start_all(&seeds).await;
     let fourth = &hosts[3];
@@ -144,7 +144,7 @@ async fn a_host_without_a_metadata_replica_follows_relays_and_proposes() {
 /// A host starts with the folder of an earlier cluster that had the same addresses and token. While one of the other
 /// hosts is down, the host cannot detect that its folder is wrong.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_changes_nothing_in_another_cluster() {
+async fn host_with_another_clusters_folder_cannot_change_the_table() {
     let seeds = founders(3);
     let first = start_all(&seeds).await;
     for host in &first {
@@ -169,7 +169,7 @@ async fn a_host_changes_nothing_in_another_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_joining_host_is_registered_and_found_where_it_moved() {
+async fn joining_host_registers_and_updates_its_address_after_a_move() {
     let seeds = founders(1);
     let mut hosts = start_all(&seeds).await;
     table_where(hosts[0].cluster.table(), |_| true).await;
@@ -191,7 +191,7 @@ async fn a_joining_host_is_registered_and_found_where_it_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_hear_tables_and_leaders_and_find_the_leader() {
+async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     let seeds = founders(3);
     let hosts = start_all(&seeds).await;
     let outside = TableClient::start(vec![seeds[1].address.clone()], token());
@@ -231,7 +231,7 @@ async fn clients_hear_tables_and_leaders_and_find_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_is_followed_while_a_metadata_host_is_gone() {
+async fn table_updates_arrive_while_one_metadata_host_is_down() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     let addresses = seeds.iter().map(|seed| seed.address.clone()).collect();

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_are_known_in_whatever_pieces_they_came() {
+    fn deletions_spread_over_several_updates_count_as_known() {
         let known = [deleting(&[(2, &[(0, 3), (9, 1)]), (1, &[(0, 2)])]), deleting(&[(1, &[(2, 3)])])];
         let all = |answer: &[u8]| have_all_of(known.iter().map(Vec::as_slice), answer).unwrap();
         assert!(all(&[0, 0]));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_inserted_and_deleted_leaves_its_clocks() {
+    fn collect_drops_deleted_content_and_keeps_its_clocks() {
         // Three elements: "paste" in the text `t`, "b" after it, and a map entry. The first and the last are deleted.
         let [paste, typed] = [&[4, 1, 1, b't', 5, b'p', b'a', b's', b't', b'e'][..], &[0x84, 1, 4, 1, b'b']];
         let value = [0x28, 1, 1, b'm', 1, b'k', 1, 125, 5];

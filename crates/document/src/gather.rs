@@ -247,7 +247,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn what_is_gathered_says_the_same(edits in edits(), max_bytes in 30..2_000_usize) {
+        fn merged_updates_are_equivalent_to_the_originals(edits in edits(), max_bytes in 30..2_000_usize) {
             // Two writers type concurrently and exchange their updates at each edit of the second writer.
             let mut writers = [Replica::new(YjsClient(7)), Replica::new(YjsClient(300))];
             let mut log: Vec<Bytes> = Vec::new();
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn typing_becomes_one_block() {
+    fn consecutive_keystrokes_merge_into_one_block() {
         let mut replica = Replica::new(YjsClient(7));
         let typed: Vec<Bytes> = (0..200).map(|at| replica.insert(ROOT, at, "x").unwrap()).collect();
         let gathered = gather(&typed, ENOUGH);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_go_on_goes_by_itself() {
+    fn non_consecutive_or_malformed_updates_are_not_merged() {
         let mut replica = Replica::new(YjsClient(7));
         let [first, second, third] = [0, 1, 2].map(|at| replica.insert(ROOT, at, "x").unwrap());
         let counts = |updates: &[&Bytes]| {

@@ -262,14 +262,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn hunks_are_shortest_and_make_one_the_other(old in vec(0..4_u32, 0..24), new in vec(0..4_u32, 0..24)) {
+        fn hunks_are_minimal_and_turn_old_into_new(old in vec(0..4_u32, 0..24), new in vec(0..4_u32, 0..24)) {
             let hunks = hunks(&old, &new);
             prop_assert_eq!(rebuilt(&old, &new, &hunks), new.clone());
             prop_assert_eq!(changed(&hunks), old.len() + new.len() - 2 * common(&old, &new));
         }
 
         #[test]
-        fn texts_are_made_one_the_other(old in "[ab \n,é🌍]{0,40}", new in "[ab \n,é🌍]{0,40}") {
+        fn text_hunks_turn_the_old_text_into_the_new(old in "[ab \n,é🌍]{0,40}", new in "[ab \n,é🌍]{0,40}") {
             let [old, new] = [old, new].map(|text| text.chars().map(u32::from).collect::<Vec<_>>());
             prop_assert_eq!(rebuilt(&old, &new, &text_hunks(&old, &new, Vec::new())), new.clone());
             // Pairs passed in as matched must stay matched, even if another alignment exists.
@@ -280,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn anchors_are_the_same_and_in_order(old in vec(0..30_u32, 0..20), new in vec(0..30_u32, 0..20)) {
+        fn anchors_match_equal_elements_in_ascending_order(old in vec(0..30_u32, 0..20), new in vec(0..30_u32, 0..20)) {
             let pairs = anchors(&old, &new);
             prop_assert!(pairs.iter().all(|(one, other)| old[*one] == new[*other]));
             prop_assert!(pairs.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 < pair[1].1));
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn sequences_that_differ_everywhere_keep_what_stands_once_in_both() {
+    fn diff_beyond_the_edit_limit_still_matches_unique_elements() {
         // Every second element is new, which exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_changed_is_all_that_changed() {
+    fn text_diff_covers_only_the_changed_characters() {
         let [old, new] = ["the colour of\nmoney", "the color of\nmoney!"]
             .map(|text| text.chars().map(u32::from).collect::<Vec<_>>());
         let expected = [Hunk { old: 8..9, new: 8..8 }, Hunk { old: 19..19, new: 18..19 }];

@@ -81,21 +81,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn state_vector_round_trips() {
         let clocks = Clocks::from([(YjsClient(1), 1), (YjsClient((1 << 53) - 1), MAX_CLOCK)]);
         assert_eq!(decode_state_vector(&encode_state_vector(&clocks)), Ok(clocks));
         assert_eq!(decode_state_vector(&[0]), Ok(Clocks::new()));
     }
 
     #[test]
-    fn declared_clients_are_held_against_the_bytes() {
+    fn declared_client_count_larger_than_the_input_is_rejected() {
         // These six bytes declare 2^27 clients, for which yrs would reserve 264 MB.
         let error = decode_state_vector(&[0x80, 0x80, 0x80, 0x40, 1, 1]);
         assert_eq!(error, Err(VectorError::Malformed(UpdateError::Count { declared: 1 << 27 })));
     }
 
     #[test]
-    fn a_client_is_named_once_and_nothing_follows() {
+    fn repeated_client_trailing_bytes_and_empty_input_are_rejected() {
         assert_eq!(decode_state_vector(&[2, 1, 1, 1, 2]), Err(VectorError::RepeatedClient { client: YjsClient(1) }));
         assert_eq!(decode_state_vector(&[0, 0]), Err(VectorError::Malformed(UpdateError::Trailing { bytes: 1 })));
         assert_eq!(decode_state_vector(&[]), Err(VectorError::Malformed(UpdateError::Truncated)));

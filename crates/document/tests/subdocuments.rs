@@ -34,7 +34,7 @@ fn a_document_that_holds_a_subdocument_is_freed() {
 }
 
 #[test]
-fn a_subdocument_that_is_inserted_and_deleted_does_no_harm() {
+fn inserting_and_deleting_subdocuments_does_not_crash() {
     let doc = Doc::with_options(yrs::Options { skip_gc: true, ..Default::default() });
     let docs = doc.get_or_insert_array("docs");
     let mut tail = Vec::new();

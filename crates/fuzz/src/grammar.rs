@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_of_what_is_written_is_valid() {
+    fn most_generated_updates_are_valid() {
         let (mut random, mut valid) = (Random::new(1), 0);
         for _ in 0..200 {
             let mut world = World::default();

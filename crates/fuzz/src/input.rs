@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn input_round_trips_through_binary_and_hex_encoding() {
         for parts in [&[][..], &[&[][..]], &[&[0, 255, 16]], &[&[1], &[], &[2, 3], &[]]] {
             let input = Input { parts: parts.iter().map(|part| Bytes::copy_from_slice(part)).collect() };
             let mut bytes = Vec::new();

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_input_is_changed_the_same_way_by_the_same_seed() {
+    fn mutation_is_deterministic_for_a_seed() {
         let other = Input { parts: vec![Bytes::from_static(b"other"), Bytes::new()] };
         for parts in [vec![], vec![Bytes::new()], vec![Bytes::from_static(b"x"), Bytes::from(vec![9; 40])]] {
             let (input, mut changed) = (Input { parts }, 0);

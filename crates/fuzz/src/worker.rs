@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_is_told_to_a_worker() {
+    fn run_length_round_trips_as_text_and_counts_down() {
         for length in [Length::Inputs(7), Length::Time(Duration::from_millis(1_500))] {
             assert_eq!(length.to_string().parse(), Ok(length));
         }

@@ -27,7 +27,7 @@ fn set<T: std::str::FromStr>(variable: &str) -> Option<T> {
 }
 
 #[test]
-fn no_input_does_harm() {
+fn no_fuzz_input_crashes_or_violates_an_invariant() {
     assert_eq!(INPUTS.map(|(name, _)| name), target::NAMES, "no target is left out");
     let folder = tempfile::tempdir().expect("a folder");
     let only: Option<String> = set("CONCLAVE_FUZZ_TARGET");
@@ -63,7 +63,7 @@ fn no_input_does_harm() {
 
 /// Tests the fuzzer itself: it must detect panics, stack overflows, memory exhaustion and hangs.
 #[test]
-fn each_way_to_die_is_seen_and_attributed() {
+fn each_kind_of_worker_crash_is_reported_with_its_input() {
     let folder = tempfile::tempdir().expect("a folder");
     let plan = Plan {
         program: PathBuf::from(env!("CARGO_BIN_EXE_conclave-fuzz")),

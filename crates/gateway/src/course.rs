@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asked_a_host_that_knows_no_leader_goes_to_the_one_that_serves_and_not_for_ever() {
+    async fn no_leader_error_retries_the_known_leader_at_most_max_hops_times() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_named_a_leader_too_early_is_told_when_it_serves() {
+    async fn call_redirected_too_early_wakes_when_the_leader_starts_serving() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         // Exhaust the retry budget, so that any wait would be long.

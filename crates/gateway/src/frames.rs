@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_the_same_wherever_the_chunks_end() {
+    fn deframed_messages_do_not_depend_on_chunk_boundaries() {
         let parts: [&[u8]; 4] = [b"one", b"", b"three", &[7; 300]];
         let whole = body(&parts);
         for size in 1..whole.len() {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_behind_one_that_came_in_pieces_are_not_copied() {
+    fn messages_after_a_reassembled_message_are_not_copied() {
         let whole = body(&[b"one", b"two", b"three", b"four"]);
         let mut deframer = Deframer::new(10);
         assert!(deframer.push_apart(whole.slice(..6)).unwrap().iter().all(Run::is_empty));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compressed_message_and_a_cut_one_are_refused() {
+    fn compressed_and_truncated_messages_are_rejected() {
         assert_eq!(Deframer::new(10).push(Bytes::from_static(&[1, 0, 0, 0, 0])), Err(FrameError::Compressed));
         let mut deframer = Deframer::new(10);
         assert!(deframer.push(Bytes::from_static(&[0, 0, 0, 0, 3, 1])).unwrap().is_empty());
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_message_kept_does_not_pin_the_buffer_it_came_in() {
+    fn retained_small_message_does_not_pin_its_receive_buffer() {
         let run = Deframer::new(100).push(body(&[b"one", b"two"])).unwrap();
         let message = run.messages().nth(1).unwrap();
         let kept = run.retain(message.clone());

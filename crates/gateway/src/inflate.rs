@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_message_of_a_request_stays_compressed_until_the_request_ends() {
+    async fn unary_request_is_not_decompressed_until_the_client_ends_it() {
         let (client, body) = wire::written();
         let mut body = inflate(&gzip(), body, Messages::One);
         client.send(Part::Data(compressed(b"text").into())).await.unwrap();

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_stay_in_their_range_and_differ() {
+    fn jittered_durations_vary_within_their_range() {
         let jitter = Jitter::new(7);
         let waits: Vec<_> = (0..100).map(|_| jitter.duration_ms(20..100)).collect();
         assert!(waits.iter().all(|wait| (20..100).contains(&wait.as_millis())));

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn method_above_the_level_of_the_cluster_is_refused_with_its_name_and_the_old_hosts() {
+    fn method_above_the_feature_level_fails_and_lists_the_outdated_hosts() {
         let (old, new) = (FeatureLevel::FIRST, FeatureLevel(2));
         let hosts = [("c:1", old), ("b:1", new), ("a:1", old)].map(|(address, level)| (address.to_owned(), level));
         let levels = Levels(RwLock::new(Some(Upgrading { cluster: old, hosts: hosts.into() })));

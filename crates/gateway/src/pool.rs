@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_refused_connection_is_known_not_to_have_carried_the_call() {
+    async fn refused_connection_is_reported_as_not_sent() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address: Arc<str> = listener.local_addr().unwrap().to_string().into();
         drop(listener);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_dies_under_a_call_is_a_cut() {
+    async fn connection_closed_during_a_call_is_reported_as_possibly_sent() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address: Arc<str> = listener.local_addr().unwrap().to_string().into();
         let host = tokio::spawn(async move {

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stands_leaves_room_for_what_comes_and_goes() {
+    fn long_lived_requests_use_at_most_half_of_the_budget() {
         let budget = RetainedBudget::new(100);
         assert!(budget.take_standing(30));
         budget.take(60);

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_as_written() {
+    fn each_failure_maps_to_the_expected_retry_action() {
         use ErrorReason as Reason;
         let wait = Duration::from_millis(100);
         // Columns: the failure, the action for a call that is safe to resend, and the action for a call that is not.
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lost_after_it_was_sent_leaves_doubt() {
+    fn call_that_failed_after_sending_may_have_taken_effect() {
         assert!(Failure::Cut.leaves_doubt());
         assert!(refused(Code::Unavailable, None).leaves_doubt());
         assert!(refused(Code::Unavailable, Some(ErrorReason::OutcomeUnknown)).leaves_doubt());
@@ -177,14 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn an_expired_token_says_nothing_of_an_earlier_attempt() {
+    fn expired_token_error_does_not_reveal_an_earlier_attempts_outcome() {
         assert!(precedes_recognition(&ApiError::token_expired().into()));
         assert!(precedes_recognition(&ApiError::overloaded(Duration::ZERO).into()));
         assert!(!precedes_recognition(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
     }
 
     #[test]
-    fn a_named_leader_is_followed() {
+    fn not_leader_error_redirects_to_the_named_leader() {
         let status = Status::from(ApiError::not_leader(Some("127.0.0.1:7000"), 4));
         let refusal = Refusal::from(&status);
         assert_eq!(refusal.leader, Some(NamedLeader { name: "127.0.0.1:7000".to_owned(), term: 4 }));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hosts_own_delay_is_respected() {
+    fn retry_uses_the_delay_requested_by_the_host() {
         let refusal = Refusal::from(&Status::from(ApiError::overloaded(Duration::from_secs(2))));
         assert_eq!(next(&Failure::Refused(refusal), Repeat::Recognised), Next::After(Duration::from_secs(2)));
     }

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_of_an_older_term_is_no_news() {
+    fn leader_hint_with_an_older_term_is_ignored() {
         let (router, _) = router();
         router.learn(SHARD, LeaderHint { node: node(3), term: 5 });
         router.learn(SHARD, LeaderHint { node: node(2), term: 4 });
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_others_name_is_news_once_it_says_so_itself() {
+    fn waiters_wake_only_when_the_leader_announces_itself() {
         let (router, _) = router();
         let hint = LeaderHint { node: node(3), term: 5 };
         let mut news = std::pin::pin!(router.news_of_leader(SHARD));
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_newer_leadership_elsewhere_counts() {
+    fn led_elsewhere_needs_another_host_and_a_newer_term() {
         let (router, _) = router();
         router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
         router.confirm(SHARD, node(1));
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn probing_goes_round_and_skips_suspects() {
+    fn next_host_wraps_around_and_skips_unresponsive_hosts() {
         let (router, _) = router();
         assert_eq!(asked(router.after(SHARD, node(1))), 2);
         assert_eq!(asked(router.after(SHARD, node(3))), 1);

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_does_not_say_what_it_wants_is_closed() {
+    async fn connection_without_a_complete_request_is_closed_after_the_timeout() {
         let rows = [
             ("", HEAD_WITHIN),
             ("PRI * HTTP/2.0\r\n", HEAD_WITHIN),

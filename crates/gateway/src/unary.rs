@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_id_is_seen_only_where_it_is_and_when_it_is_set() {
+    fn request_id_is_detected_only_if_its_field_is_non_empty() {
         let request = |request_id: &str| {
             let parent = "rooms/a/queues/b".to_owned();
             SendItemsRequest { parent, request_id: request_id.to_owned(), ..Default::default() }.encode_to_vec()

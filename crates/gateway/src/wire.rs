@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_body_ends_with_its_last_part_and_breaks_without_one() {
+    async fn body_is_reset_if_its_sender_is_dropped_before_the_last_part() {
         let data = || Part::Data(Bytes::from_static(b"data"));
         for (last, ends) in [(Some(Part::End), true), (Some(Part::Trailers(HeaderMap::new())), true), (None, false)] {
             let (sender, mut body) = written();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_survive_their_text_form() {
+    fn grpc_timeout_header_is_parsed_and_formatted() {
         let read =
             |text: &'static str| timeout(&HeaderMap::from_iter([(GRPC_TIMEOUT, HeaderValue::from_static(text))]));
         assert_eq!(read("250m"), Some(Duration::from_millis(250)));
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_survives_its_trailers() {
+    fn status_round_trips_through_trailers() {
         let status = Status::with_details(tonic::Code::NotFound, "nö room\n", Bytes::from_static(&[1, 2, 255]));
         let seen = status_of(&trailers(&status)).unwrap();
         assert_eq!((seen.code(), seen.message(), seen.details()), (status.code(), status.message(), status.details()));

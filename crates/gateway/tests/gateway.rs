@@ -158,7 +158,7 @@ async fn frames_that_a_deposed_leader_dropped_are_sent_to_the_next_in_order() {
 }
 
 #[tokio::test]
-async fn a_host_that_hangs_is_left_when_another_leads() {
+async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
     let edge = Edge::start().await;
     edge.announce(0, 1);
     let session = edge.session().await;
@@ -173,7 +173,7 @@ async fn a_host_that_hangs_is_left_when_another_leads() {
 }
 
 #[tokio::test]
-async fn a_hosts_farewell_stays_between_host_and_gateway() {
+async fn go_away_from_a_host_is_not_forwarded_to_the_client() {
     let edge = Edge::start().await;
     let (frames, mut stream) = edge.stream(hello()).await;
     let first = next(&mut stream).await;
@@ -193,7 +193,7 @@ async fn a_hosts_farewell_stays_between_host_and_gateway() {
 }
 
 #[tokio::test]
-async fn a_superseded_stream_ends_with_that_and_is_not_attached_again() {
+async fn superseded_session_stream_ends_and_is_not_reattached() {
     let mut edge = Edge::start().await;
     let (frames, mut stream) = edge.stream(hello()).await;
     next(&mut stream).await;
@@ -208,7 +208,7 @@ async fn a_superseded_stream_ends_with_that_and_is_not_attached_again() {
 }
 
 #[tokio::test]
-async fn frames_sent_behind_hello_wait_for_welcome() {
+async fn frames_sent_after_hello_are_held_until_welcome() {
     let mut edge = Edge::start().await;
     edge.hosts[0].kill().await;
     edge.cluster.lead(2);
@@ -224,7 +224,7 @@ async fn frames_sent_behind_hello_wait_for_welcome() {
 }
 
 #[tokio::test]
-async fn a_stopping_gateway_says_so_and_hands_out_the_token() {
+async fn stopping_gateway_sends_go_away_and_the_resume_token() {
     let edge = Edge::start().await;
     let (_frames, mut stream) = edge.stream(hello()).await;
     let Some(server_frame::Body::Welcome(welcome)) = next(&mut stream).await.body else { panic!("no Welcome") };
@@ -239,7 +239,7 @@ async fn a_stopping_gateway_says_so_and_hands_out_the_token() {
 }
 
 #[tokio::test]
-async fn bad_streams_end_with_their_reason() {
+async fn invalid_first_frame_ends_the_session_with_the_matching_reason() {
     let edge = Edge::start().await;
     let room = |room: &str| {
         let hello = Hello { room: room.to_owned(), ..Default::default() };
@@ -284,7 +284,7 @@ async fn calls_find_the_leader_wherever_it_is() {
 }
 
 #[tokio::test]
-async fn a_write_that_was_cut_is_repeated_only_under_its_request_id() {
+async fn interrupted_write_is_retried_only_if_it_has_a_request_id() {
     let edge = Edge::start().await;
     let client = edge.client().await;
     edge.cluster.cut_next_write();

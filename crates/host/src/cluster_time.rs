@@ -70,24 +70,24 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_of_the_own_wall_clock_moves_nothing() {
+    fn local_clock_jump_does_not_move_cluster_time() {
         assert_eq!(middle(NOW + TWO_HOURS, &[NOW, NOW + 5]), [NOW + 5; 2]);
         assert_eq!(middle(NOW - TWO_HOURS, &[NOW, NOW + 5]), [NOW; 2]);
     }
 
     #[test]
-    fn a_jump_of_another_hosts_clock_moves_nothing() {
+    fn remote_clock_jump_does_not_move_cluster_time() {
         assert_eq!(middle(NOW, &[NOW + 5, NOW + TWO_HOURS]), [NOW + 5; 2]);
         assert_eq!(middle(NOW, &[NOW + 5, NOW - TWO_HOURS]), [NOW; 2]);
     }
 
     #[test]
-    fn of_two_clocks_either_may_be_right() {
+    fn with_two_clocks_both_readings_are_accepted() {
         assert_eq!(middle(NOW + TWO_HOURS, &[NOW]), [NOW, NOW + TWO_HOURS]);
     }
 
     #[test]
-    fn who_hears_no_majority_does_not_judge() {
+    fn time_checks_require_clocks_from_a_majority_of_hosts() {
         let time = |others: &[u64]| ClusterTime::new(Arc::new(Wall(NOW)), Box::new(Heard(others.to_vec())));
         assert!(time(&[]).may_judge(1));
         assert!(!time(&[]).may_judge(3));
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_alone_has_its_own_clock() {
+    fn single_host_uses_its_own_clock() {
         assert_eq!(middle(NOW, &[]), [NOW; 2]);
     }
 }

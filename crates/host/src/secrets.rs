@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_session_is_another_of_the_same_line() {
+    fn replacement_session_has_a_new_id_with_the_same_prefix() {
         let secrets = Secrets::new([7; 32]);
         let first = secrets.new_session().expect("randomness");
         let next = secrets.next_session(first).expect("randomness");

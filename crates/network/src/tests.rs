@@ -61,7 +61,7 @@ async fn is_served(channel: Channel) -> bool {
 }
 
 #[tokio::test]
-async fn a_call_passes_over_the_systems_network() {
+async fn grpc_call_works_over_tcp() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     serve(Incoming::from(listener));
@@ -71,7 +71,7 @@ async fn a_call_passes_over_the_systems_network() {
 }
 
 #[tokio::test]
-async fn a_call_passes_over_another_network() {
+async fn grpc_call_works_over_a_custom_network() {
     let (network, incoming) = pipes("host-0:7400");
     serve(incoming);
     let channel = network.connect(&endpoint("host-0:7400")).await.expect("somebody listens");
@@ -80,7 +80,7 @@ async fn a_call_passes_over_another_network() {
 }
 
 #[tokio::test]
-async fn who_dials_nobody_is_told() {
+async fn connecting_to_an_address_without_listener_fails() {
     let (network, _incoming) = pipes("host-0:7400");
     network.connect(&endpoint("host-1:7400")).await.expect_err("nobody listens there");
 }

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_is_served_and_kept_by_its_tag() {
+    fn every_file_is_served_and_revalidated_by_etag() {
         for asset in &ASSETS {
             let answer = ask(Method::GET, asset.path, None).unwrap();
             assert_eq!((answer.status(), &answer.body()[..]), (StatusCode::OK, asset.bytes));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_of_the_page_is_left_to_others() {
+    fn other_paths_are_not_handled_and_post_is_rejected() {
         for path in ["/conclave.v1.RoomService/GetRoom", "/yjs/r/d", "/assets", "/assets/", "/assets/../page.js", "//"]
         {
             assert!(ask(Method::GET, path, None).is_none(), "{path}");

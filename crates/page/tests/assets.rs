@@ -22,12 +22,12 @@ fn packages(own: &Path) -> Result<PathBuf, &'static str> {
 }
 
 #[test]
-fn the_assets_are_made_of_their_source() {
+fn committed_assets_match_a_build_of_their_source() {
     // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let home = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("the folder of the package"));
     let packages = match packages(&home.join("web")) {
         Ok(packages) => packages,
-        Err(lack) => return say_skipped("the_assets_are_made_of_their_source", lack),
+        Err(lack) => return say_skipped("committed_assets_match_a_build_of_their_source", lack),
     };
     let made = tempfile::tempdir().unwrap();
     let mut node = Command::new("node");

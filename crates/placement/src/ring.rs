@@ -116,13 +116,13 @@ mod tests {
 
     /// A new version with a different order would move replicas in its first plan.
     #[test]
-    fn the_order_never_changes() {
+    fn ring_order_matches_the_recorded_values() {
         let order = |shard| ring(1..=5).candidates(ShardId(shard)).iter().map(|node| node.0[0]).collect::<Vec<_>>();
         assert_eq!([order(0), order(1), order(127)], [vec![5, 1, 3, 4, 2], vec![5, 2, 3, 4, 1], vec![4, 3, 1, 5, 2]]);
     }
 
     #[test]
-    fn a_node_that_leaves_changes_no_other_order() {
+    fn removing_a_node_keeps_the_order_of_the_others() {
         let (before, after) = (ring(0..9), ring(0..8));
         for shard in 0..256 {
             let mut order = before.candidates(ShardId(shard));

@@ -68,13 +68,13 @@ mod tests {
 
     /// XXH3-64 as published, so that a client in another language finds the same slots.
     #[test]
-    fn the_hash_is_the_published_one() {
+    fn slot_hash_matches_the_xxh3_reference_values() {
         assert_eq!(xxh3_64(b""), 0x2d06_8005_38d3_94c2);
         assert_eq!(xxh3_64(b"abc"), 0x78af_5f94_892f_3950);
     }
 
     #[test]
-    fn project_and_room_do_not_run_together() {
+    fn slot_depends_on_the_boundary_between_project_and_room() {
         assert_ne!(slot_of("ab", "c"), slot_of("a", "bc"));
     }
 
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "power of two")]
-    fn a_count_that_is_no_power_of_two_is_a_bug() {
+    fn shard_count_that_is_not_a_power_of_two_panics() {
         shard_of(Slot(0), 100);
     }
 

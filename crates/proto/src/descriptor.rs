@@ -93,7 +93,7 @@ pub(crate) fn documented_reasons() -> Vec<(ErrorReason, String)> {
 
 /// Deployed clients rely on the API, so every change must be deliberate. `CONCLAVE_REWRITE=1` accepts a change.
 #[test]
-fn the_api_is_the_committed_one() {
+fn api_descriptor_matches_the_committed_file() {
     // Read at run time: with a shared target folder, another checkout may have compiled this test.
     let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/descriptor.binpb";
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {
@@ -139,7 +139,7 @@ fn assert_field_1(message: &DescriptorProto, names: &[&str]) {
 /// A gateway resumes any server stream generically, using the request's `after_revision` and each element's `revision`.
 /// Elements must therefore have the same fields as a session's event frames.
 #[test]
-fn server_streams_can_be_taken_up_again() {
+fn server_streams_have_the_fields_needed_to_resume() {
     let files = public_files();
     let all: Vec<_> = files.iter().flat_map(messages).collect();
     let find = |name: &str| {
@@ -171,7 +171,7 @@ fn server_streams_can_be_taken_up_again() {
 
 /// The gateway's partial parser separates a frame's envelope from its body by field number alone.
 #[test]
-fn frames_keep_their_numbers_low_and_their_body_high() {
+fn envelope_fields_are_below_10_and_body_fields_match_their_constants() {
     let files = public_files();
     for frame in [".ClientFrame", ".ServerFrame"] {
         let all = files.iter().flat_map(messages);
@@ -278,7 +278,7 @@ fn every_element_has_a_comment() {
 }
 
 #[test]
-fn enum_values_carry_the_enums_name_and_begin_unspecified() {
+fn enum_values_are_prefixed_and_value_0_is_unspecified() {
     for file in public_files() {
         for (_, item) in enums(&file) {
             let prefix = screaming(item.name());
@@ -303,7 +303,7 @@ fn screaming(camel: &str) -> String {
 }
 
 #[test]
-fn times_end_in_time_and_nothing_begins_with_is() {
+fn timestamp_fields_end_in_time_and_no_field_has_an_is_prefix() {
     for file in public_files() {
         for (name, _, message) in messages(&file) {
             for field in &message.field {

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_is_remembered_in_the_subscription() {
+    fn with_credit_accumulates_in_the_subscribe_frame() {
         let subscribe = v1::Subscribe { resource: "rooms/a/queues/b".into(), window: 5, ..Default::default() };
         let body = Some(client_frame::Body::Subscribe(subscribe.clone()));
         let mut frame = v1::ClientFrame { subscription: 3, body, ..Default::default() }.encode_to_vec();
@@ -238,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_subscription_goes_on_where_it_was(first: u64, after_revision: u64, state_vector: Vec<u8>, topics: bool) {
+        fn resubscribe_sets_the_revision_and_keeps_unknown_fields(first: u64, after_revision: u64, state_vector: Vec<u8>, topics: bool) {
             let mut subscribe = v1::Subscribe {
                 resource: "rooms/a".into(),
                 after_revision: first,
@@ -270,7 +270,7 @@ mod tests {
         }
 
         #[test]
-        fn a_server_stream_goes_on_where_it_was(first: u64, after_revision: u64) {
+        fn with_after_revision_overrides_only_the_revision(first: u64, after_revision: u64) {
             let request = v1::FollowMessagesRequest { parent: "rooms/a".into(), after_revision: first };
             let mut bytes = request.encode_to_vec();
             bytes.extend_from_slice(&LATER);
@@ -282,7 +282,7 @@ mod tests {
         }
 
         #[test]
-        fn the_revision_of_an_element_is_read_as_generated_code_reads_it(revision: u64, bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn peek_revision_matches_generated_code(revision: u64, bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             let live = v1::Live { revision: 7, ..Default::default() };
             let body = Some(v1::watch_room_response::Body::Live(live));
             let element = v1::WatchRoomResponse { revision, body }.encode_to_vec();
@@ -293,7 +293,7 @@ mod tests {
         }
 
         #[test]
-        fn saying_strange_bytes_again_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..60), revision: u64) {
+        fn rewriting_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..60), revision: u64) {
             let _ = resubscribe(&bytes, revision);
             if let Ok(again) = without_sequence(&bytes) {
                 prop_assert!(again.len() <= bytes.len());
@@ -301,7 +301,7 @@ mod tests {
         }
 
         #[test]
-        fn a_peeked_frame_is_the_frame(numbers: [u64; 3], sent in prop::option::of(client_body())) {
+        fn peeked_client_frame_matches_the_encoded_frame(numbers: [u64; 3], sent in prop::option::of(client_body())) {
             let [sequence, acknowledged, subscription] = numbers;
             let frame = v1::ClientFrame { sequence, acknowledged, subscription, body: sent.clone() }.encode_to_vec();
             let seen = ClientEnvelope::peek(&frame).expect("a frame");
@@ -315,7 +315,7 @@ mod tests {
         }
 
         #[test]
-        fn a_peeked_answer_is_the_answer(reply_to: u64, revision: u64, first_item: u64) {
+        fn peeked_server_frame_matches_the_encoded_frame(reply_to: u64, revision: u64, first_item: u64) {
             let response = v1::SendItemsResponse { first_item, revision, duplicates: vec![] };
             let body = Some(server_frame::Body::SendItems(response.clone()));
             let frame = v1::ServerFrame { reply_to, revision, subscription: 0, body }.encode_to_vec();
@@ -327,7 +327,7 @@ mod tests {
 
         /// On arbitrary bytes, the partial parser agrees with generated code whenever both succeed.
         #[test]
-        fn strange_bytes_never_panic_and_never_mislead(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn peeking_arbitrary_bytes_agrees_with_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
             let (peeked, decoded) = (ClientEnvelope::peek(&bytes), v1::ClientFrame::decode(&bytes[..]));
             if let (Ok(peeked), Ok(decoded)) = (peeked, decoded) {
                 prop_assert_eq!(peeked.sequence, decoded.sequence);
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_participant_is_attached_again_without_a_sequence() {
+    fn without_sequence_removes_only_the_sequence() {
         let attach = v1::AttachParticipantRequest { parent: "rooms/a".into(), ..Default::default() };
         let frame = frame_of(client_frame::Body::AttachParticipant(attach));
         let mut bytes = frame.encode_to_vec();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_that_stay_in_force_are_told_apart() {
+    fn envelope_identifies_subscription_and_participant_frames() {
         let subscribe = frame_of(client_frame::Body::Subscribe(v1::Subscribe::default())).encode_to_vec();
         let unsubscribe = frame_of(client_frame::Body::Unsubscribe(v1::Unsubscribe {})).encode_to_vec();
         let attach = frame_of(client_frame::Body::AttachParticipant(Default::default())).encode_to_vec();
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_of_a_later_version_is_passed_on() {
+    fn frame_with_an_unknown_body_is_accepted() {
         // Field 59, three bytes.
         let seen = ClientEnvelope::peek(&[0x08, 0x05, 0xda, 0x03, 0x03, 1, 2, 3]).expect("a frame");
         assert_eq!(seen.sequence, 5);

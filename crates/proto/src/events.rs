@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_with_a_batch_survives_the_wire() {
+    fn frame_with_an_event_batch_round_trips() {
         let events = [event(1), event(300)];
         let sent = frame(EventBatch::of(&events));
         let received = v1::ServerFrame::decode(Bytes::from(sent.encode_to_vec())).expect("a frame");
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_passed_on_as_it_was_sent() {
+    fn message_event_preserves_the_senders_bytes() {
         let sent = v1::NewMessage { r#type: "chat".into(), body: Bytes::from_static(b"hi"), ..Default::default() };
         let mut sent = sent.encode_to_vec();
         // An unknown varint field (number 60), as a later version might send.

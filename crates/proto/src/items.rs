@@ -165,7 +165,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn plain_items_are_found_as_they_were_sent(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20)) {
+        fn items_without_options_keep_the_senders_bytes(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20)) {
             let items: Vec<_> = bodies.into_iter().map(item).collect();
             let send = read(items.clone()).expect("a plain send");
             prop_assert_eq!((&send.parent[..], send.create), (&b"rooms/a/queues/b"[..], false));
@@ -174,7 +174,7 @@ mod tests {
 
         /// The fast path never panics, and accepts only input that generated code also accepts.
         #[test]
-        fn strange_requests_are_read_as_generated_code_reads_them(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
             if let Some(send) = PlainSend::read(&bytes, &bytes) {
                 let request = v1::SendItemsRequest::decode(bytes).expect("a request");
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_asks_for_more_or_is_over_a_limit_is_not_plain() {
+    fn items_with_options_or_over_a_limit_skip_the_fast_path() {
         let plain = item(b"x".to_vec());
         let others = [
             v1::NewItem { content_type: "application/JSON".into(), ..plain.clone() },
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn each_limit_is_named_with_its_field_and_both_numbers() {
+    fn limit_errors_name_the_field_limit_and_actual_size() {
         let labelled = |count: usize, key: usize, value: usize| {
             let headers = (0..count).map(|index| (format!("{index:0key$}"), "v".repeat(value))).collect();
             vec![item(vec![]), v1::NewItem { headers, ..Default::default() }]

@@ -139,7 +139,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_message_is_found_as_it_was_sent(body in prop::collection::vec(any::<u8>(), 0..300), to in prop::collection::vec("[a-z]{1,9}", 0..5)) {
+        fn received_message_keeps_the_senders_bytes(body in prop::collection::vec(any::<u8>(), 0..300), to in prop::collection::vec("[a-z]{1,9}", 0..5)) {
             let message = chat(body);
             let encoded = encode_message(&message).expect("a small message");
             let bytes = post(Some(message.clone()));
@@ -155,7 +155,7 @@ mod tests {
 
         /// The partial parser never panics, and agrees with generated code on the input that it accepts.
         #[test]
-        fn strange_requests_are_read_as_generated_code_reads_them(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
             if let (Ok(read), Ok(request)) = (ReceivedPost::read(&bytes), v1::PostMessageRequest::decode(bytes.clone())) {
                 prop_assert_eq!(read.parent, request.parent);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn each_limit_is_named_with_its_field_and_both_numbers() {
+    fn limit_errors_name_the_field_limit_and_actual_size() {
         let labelled = |count: usize, key: usize, value: usize| {
             let headers = (0..count).map(|index| (format!("{index:0key$}"), "v".repeat(value))).collect();
             v1::NewMessage { headers, ..Default::default() }

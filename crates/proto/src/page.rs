@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_survive_their_text_form() {
+    fn page_tokens_round_trip_through_text() {
         let inside = RoomsPage { shard: ShardId(7), after: Some((Slot(901), "my-room".parse().expect("valid"))) };
         for page in [RoomsPage::FIRST, inside] {
             assert_eq!(RoomsPage::of_token(&page.to_string()), Ok(page));
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_tokens_are_refused() {
+    fn malformed_page_tokens_are_rejected() {
         for token in ["x", "1.2", "1.x.room", "1.2.BAD", "99999", "-1"] {
             assert!(RoomsPage::of_token(token).is_err(), "{token}");
         }

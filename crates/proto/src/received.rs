@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_send_is_taken_apart_and_any_other_frame_decoded() {
+    fn send_without_options_takes_the_fast_path_and_other_frames_are_decoded() {
         let item = NewItem { body: "hi".into(), ..Default::default() };
         let request =
             SendItemsRequest { parent: "rooms/a/queues/b".into(), items: vec![item; 2], ..Default::default() };
@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_generated_code_refuses_is_refused(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn received_frame_accepts_the_same_bytes_as_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
             let (received, generated) =
                 (ReceivedFrame::from_message(&bytes[..]), ClientFrame::decode(&bytes[..]));
             prop_assert_eq!(received.is_ok(), generated.is_ok());

@@ -35,16 +35,16 @@ fn compare(name: &str, page: &str) {
 }
 
 #[test]
-fn the_errors_page_is_that_of_the_descriptor() {
+fn errors_page_is_up_to_date() {
     compare("errors.md", &errors::page(&crate::descriptor::documented_reasons()));
 }
 
 #[test]
-fn the_limits_page_is_that_of_constants_and_descriptor() {
+fn limits_page_is_up_to_date() {
     compare("limits.md", &limits::page());
 }
 
 #[test]
-fn the_api_page_is_that_of_the_descriptor() {
+fn api_page_is_up_to_date() {
     compare("api.md", &api::page(&Package::public()));
 }

@@ -206,14 +206,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_queue_path_survives_its_text(room in "[a-z0-9]{1,63}", queue in "[a-zA-Zäß ]{1,64}") {
+        fn queue_path_round_trips_through_text(room in "[a-z0-9]{1,63}", queue in "[a-zA-Zäß ]{1,64}") {
             let path = QueuePath { room: room.parse().expect("a room"), queue: queue.parse().expect("a queue") };
             prop_assert_eq!(path.to_string().parse(), Ok(path.clone()));
             prop_assert_eq!(room_of(&path.to_string()), Ok(path.room));
         }
 
         #[test]
-        fn a_document_and_a_participant_survive_their_text(
+        fn document_and_participant_paths_round_trip_through_text(
             room in "[a-z0-9]{1,63}",
             path in "[a-zA-Zäß ]{1,30}(/[a-z ]{1,30}){0,4}",
             participant in "[a-zA-Zäß# ]{1,64}",
@@ -231,7 +231,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_subscribed_to_survives_its_text(rest in "(/(messages|ephemeral|participants|documents/[a-z/.]{1,9}))?") {
+        fn subscribed_resource_round_trips_through_text(rest in "(/(messages|ephemeral|participants|documents/[a-z/.]{1,9}))?") {
             let text = format!("rooms/a{rest}");
             if let Ok(subscribed) = text.parse::<SubscribedResource>() {
                 prop_assert_eq!(subscribed.to_string(), text.clone());
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_form_and_a_wrong_name_are_told_apart() {
+    fn wrong_form_and_invalid_name_give_different_errors() {
         for form in ["", "rooms", "room/a", "queues/a", "/rooms/a"] {
             assert!(matches!(form.parse::<RoomPath>(), Err(ResourceError::Form { .. })), "{form}");
         }

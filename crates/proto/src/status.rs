@@ -142,7 +142,7 @@ mod tests {
     use crate::descriptor::error_reasons;
 
     #[test]
-    fn every_reason_survives_a_status_and_a_frame() {
+    fn every_reason_round_trips_through_a_status_and_a_frame() {
         for reason in error_reasons() {
             let error = ApiError::new(reason, "why").with("field", "body").retry_after(Duration::from_millis(250));
             let status = Status::from(&error);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_told_with_field_limit_and_actual_size() {
+    fn too_large_message_names_field_limit_and_actual_size() {
         let status = Status::from(ApiError::too_large("items[0].body", 262_144, 300_000));
         assert_eq!(status.code(), Code::InvalidArgument);
         for part in ["items[0].body", "262144", "300000"] {
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_decides_by_stands_in_the_metadata() {
+    fn errors_carry_their_details_as_metadata() {
         let told = |error: ApiError| -> Vec<(&str, String)> { error.metadata.into_iter().collect() };
         let pair = |key, value: &str| (key, value.to_owned());
         assert_eq!(told(ApiError::cursor_ahead(9, 7)), [pair("after_revision", "9"), pair("revision", "7")]);

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_survive_and_round_up() {
+    fn durations_round_trip_and_round_up_to_milliseconds() {
         for ms in [0, 1, 999, 1_000, 43_200_000, 1_700_000_000_123] {
             assert_eq!(ms_of_duration(&duration_of_ms(ms)), Some(ms));
         }

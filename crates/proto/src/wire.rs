@@ -179,7 +179,7 @@ mod tests {
         }
 
         #[test]
-        fn walking_arbitrary_bytes_ends(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+        fn iterating_over_arbitrary_bytes_terminates(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             prop_assert!(Fields::of(&bytes).count() <= bytes.len());
         }
     }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn commits_within_the_delay_are_told_together_and_entries_do_not_wait() {
+    async fn commits_within_the_delay_are_batched_but_entries_are_sent_at_once() {
         let mut follower = Follower::new().await;
         for entry in 2..5 {
             follower.send(Some(entry), entry - 1);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_commits_are_told_before_the_delay_is_over() {
+    async fn many_commits_are_announced_before_the_delay_is_over() {
         let mut follower = Follower::new().await;
         follower.send(Some(20), MAX_UNTOLD_ENTRIES);
         assert_eq!(follower.next().await.0, 1);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn last_commit_is_told_at_once_when_the_session_ends() {
+    async fn last_commit_is_announced_at_once_when_the_stream_ends() {
         let mut follower = Follower::new().await;
         follower.send(None, 2);
         follower.queue.close_channel();

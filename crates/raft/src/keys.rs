@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_storage() {
+    fn log_entries_round_trip_through_encoding() {
         let payloads = [
             EntryPayload::Blank,
             EntryPayload::Normal(Bytes::from_static(b"command").into()),
@@ -253,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_in_the_wrong_place_is_damaged() {
+    fn entry_under_the_wrong_key_is_reported_as_damage() {
         let value = encode_entry(&entry(GROUP, 12), &sample(12, EntryPayload::Blank));
         let error = decode_entry(&entry(GROUP, 13), value.into()).expect_err("key is covered");
         assert!(matches!(error, EngineError::Damaged(_)));
     }
 
     #[test]
-    fn a_flipped_bit_is_damaged() {
+    fn entry_with_a_flipped_bit_is_reported_as_damage() {
         let key = entry(GROUP, 12);
         let value = encode_entry(&key, &sample(12, EntryPayload::Normal(Bytes::from_static(b"command").into())));
         for bit in 0..value.len() * 8 {
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_entry_of_an_unknown_kind_is_no_damage() {
+    fn intact_entry_of_unknown_kind_is_not_reported_as_damage() {
         let key = entry(GROUP, 12);
         let mut value = encode_entry(&key, &sample(12, EntryPayload::Blank));
         value.truncate(value.len() - CHECKSUM_BYTES);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn key_bytes_stay_as_they_are() {
+    fn raft_keys_match_the_recorded_bytes() {
         assert_eq!(entry(GroupId(0x0102), 0x0304), b"\x01\x02e\0\0\0\0\0\0\x03\x04");
         assert_eq!(vote(GROUP), b"\0\x07v");
         assert_eq!(purged(GROUP), b"\0\x07p");
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn all_entries_leave_out_the_other_kinds() {
+    fn entry_key_range_excludes_other_keys_and_groups() {
         let range = all_entries(GROUP);
         let holds = |key: Vec<u8>| range.from <= key && key < range.to;
         assert!(holds(entry(GROUP, 0)) && holds(entry(GROUP, u64::MAX)));
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_and_positions_survive_storage() {
+    fn votes_and_log_ids_round_trip_through_encoding() {
         let key = vote(GROUP);
         for vote in [Vote::new(5, 6), Vote::new_committed(5, 6)] {
             assert_eq!(decode_vote(&key, encode_vote(&key, &vote).into()).expect("just encoded"), vote);

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_only_what_it_holds_from_the_start() {
+    fn cache_returns_entries_only_if_the_first_index_is_cached() {
         let cache = filled(&Arc::new(CacheBudget::new(1 << 20)), 5..10);
         assert_eq!(indexes(&cache, 6, 9), [6, 7, 8]);
         assert_eq!(indexes(&cache, 8, 100), [8, 9]);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn unwritten_entries_are_never_given_up() {
+    fn unwritten_entries_are_never_evicted() {
         let budget = Arc::new(CacheBudget::new(4_000));
         let mut cache = filled(&budget, 0..20);
         cache.shrink(0);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_begins_a_new_run() {
+    fn pushing_after_an_index_gap_clears_the_cache() {
         let mut cache = filled(&Arc::new(CacheBudget::new(1 << 20)), 0..3);
         cache.push(entry(9));
         assert_eq!(cache.first(), Some(9));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_is_given_back() {
+    fn dropped_cache_releases_its_whole_budget() {
         let budget = Arc::new(CacheBudget::new(1 << 20));
         let mut cache = filled(&budget, 0..10);
         cache.truncate(6);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_group_takes_what_quiet_ones_leave() {
+    fn busy_group_uses_the_cache_budget_that_idle_groups_leave() {
         let budget = Arc::new(CacheBudget::new(100_000));
         let quiet = filled(&budget, 0..3);
         let mut busy = filled(&budget, 0..200);

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_without_holes_is_read_to_its_end() {
+    fn scrub_of_a_log_without_gaps_completes() {
         let mut scrubbing = Scrubbing::of(5..10);
         assert_eq!(scrubbing.add(5, &[10, 10, 10], 30), None, "full");
         assert!(!scrubbing.is_done());
@@ -132,13 +132,13 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_missed() {
+    fn scrub_reports_a_missing_entry() {
         assert_eq!(Scrubbing::of(5..10).add(5, &[10, 10], 30), Some(7));
         assert_eq!(Scrubbing::of(5..10).add(5, &[], 30), Some(5));
     }
 
     #[test]
-    fn what_was_cut_off_meanwhile_is_no_hole() {
+    fn entries_purged_or_truncated_during_a_scrub_are_not_missing() {
         let mut purged = Scrubbing::of(5..10);
         purged.forget_to(8);
         assert_eq!(purged.add(5, &[], 30), None);

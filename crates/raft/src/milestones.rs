@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn about_the_newest_bytes_are_kept() {
+    fn keep_from_retains_about_the_requested_bytes() {
         let milestones = of(0..10);
         assert_eq!(milestones.bytes(), 10 * HALF);
         assert_eq!(milestones.keep_from(4 * HALF), Some(4));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_run_counts_once_it_is_known() {
+    fn prepended_entries_count_towards_the_log_size() {
         let mut milestones = of(10..20);
         assert_eq!(milestones.keep_from(12 * HALF), None);
         milestones.prepend(of(0..10));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_no_longer_counts() {
+    fn truncated_and_purged_entries_do_not_count_towards_the_log_size() {
         let mut milestones = of(0..10);
         milestones.truncate(6);
         assert_eq!(milestones.bytes(), 6 * HALF);

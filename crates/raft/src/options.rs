@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_profiles_are_accepted() {
+    fn default_and_test_options_are_valid_openraft_configs() {
         for options in [RaftOptions::default(), RaftOptions::for_tests()] {
             options.openraft(GroupId(1)).expect("a valid profile");
         }

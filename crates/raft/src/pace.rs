@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn transfers_share_the_bytes_of_a_second() {
+    async fn concurrent_transfers_share_one_rate_limit() {
         let pace = Pace::new(1_000);
         let begun = Instant::now();
         let transfer = || async {

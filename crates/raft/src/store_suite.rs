@@ -67,11 +67,11 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_keeps_openrafts_contract_from_the_cache() {
+async fn openraft_storage_suite_passes_with_the_log_cache() {
     Suite::test_all(Builder { log_cache_bytes: 1 << 20 }).await.expect("the contract");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_keeps_openrafts_contract_from_the_engine() {
+async fn openraft_storage_suite_passes_without_the_log_cache() {
     Suite::test_all(Builder { log_cache_bytes: 0 }).await.expect("the contract");
 }

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_can_leave_is_whole() {
+    fn log_states_that_a_crash_can_cause_are_accepted() {
         let whole = [
             (stored(None, None, None), None, None),
             (stored(None, Some(9), None), Some(0), None),
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_crash_can_leave_is_missed() {
+    fn log_losses_that_no_crash_explains_are_reported() {
         let missing = [
             // The oldest entries or the purge record are missing.
             (stored(None, Some(9), None), Some(1), Some(9)),

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_of_documents_keep_their_reasons() {
+    fn document_refusals_map_to_the_matching_api_errors() {
         for (refusal, error) in [
             (Refusal::DocumentExists, ApiError::document_exists()),
             (Refusal::DocumentLimit, ApiError::document_limit()),

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_read_is_read_after_a_rollback() {
+    fn rollback_of_an_unloaded_record_makes_get_load_it() {
         let mut cache = Cache::default();
         cache.savepoint();
         cache.follow(1, Some(11));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_not_undone_by_a_later_rollback() {
+    fn rollback_after_releasing_the_savepoint_undoes_nothing() {
         let mut cache = Cache::default();
         cache.savepoint();
         cache.set(1, Some(1));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_exist_is_forgotten() {
+    fn forget_missing_evicts_entries_of_missing_records() {
         let mut cache = Cache::default();
         assert_eq!(get(&mut cache, 1), None);
         cache.follow(2, None);

@@ -293,7 +293,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_and_bytes_survive(numbers in prop::collection::vec(any::<u64>(), 0..8), bytes: Vec<u8>) {
+        fn varints_and_byte_strings_round_trip(numbers in prop::collection::vec(any::<u64>(), 0..8), bytes: Vec<u8>) {
             let mut writer = Writer::default();
             numbers.iter().for_each(|number| writer.varint(*number));
             writer.bytes(&bytes);
@@ -308,7 +308,7 @@ mod tests {
         }
 
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let mut reader = Reader::inner(bytes.into(), "test");
             while !reader.is_at_end() && reader.bytes().is_ok() {}
         }

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let header = DocumentHeader {
             path: "a/b".parse().unwrap(),
             create_time: Timestamp(1),

@@ -366,27 +366,27 @@ mod tests {
 
     proptest! {
         #[test]
-        fn kept_outcomes_survive_and_are_short(outcome in outcome()) {
+        fn stored_outcomes_round_trip_within_the_size_limit(outcome in outcome()) {
             let bytes = encode(&outcome).unwrap();
             prop_assert!(bytes.len() <= MAX_KEPT_BYTES, "{} bytes", bytes.len());
             prop_assert_eq!(decode(bytes).unwrap(), outcome);
         }
 
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let _ = decode(bytes.into());
         }
     }
 
     #[test]
-    fn the_longest_outcome_fits() {
+    fn outcome_of_a_full_ack_batch_is_within_the_size_limit() {
         let acked =
             Outcome::Settled { results: vec![DeliveryResult::Stale; MAX_BATCH_ITEMS], revision: Revision(u64::MAX) };
         assert_eq!(encode(&acked).unwrap().len(), 45);
     }
 
     #[test]
-    fn outcome_bytes_are_as_they_were_first_stored() {
+    fn outcome_encoding_is_stable() {
         let acked = Outcome::Settled {
             results: [1, 2, 3, 1, 2].into_iter().filter_map(delivery_of).collect(),
             revision: Revision(9),
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outcome_with_bodies_is_never_kept() {
+    fn encoding_an_outcome_with_item_bodies_fails() {
         assert!(encode(&Outcome::Leased { deliveries: Vec::new(), revision: Revision(1) }).is_err());
     }
 }

@@ -150,7 +150,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn scans_and_gets_see_stored_and_written_pairs_as_one(
+        fn reads_merge_stored_pairs_with_buffered_writes(
             stored in prop::collection::btree_map(0..16u8, any::<u8>(), 0..16),
             steps in prop::collection::vec(step(), 0..40),
             from in 0..17u8,

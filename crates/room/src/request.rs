@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let kept = KeptRequest {
             target: StoredTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
             outcome: Bytes::from_static(&[3, 1]),

@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let header = RoomHeader {
             state: RoomState::Active,
             revision: Revision(130),

@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_leaves_nothing_of_the_command() {
+    fn rollback_undoes_all_changes_of_the_command() {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_deleted_behind_settled_records_is_gone() {
+    fn overlay_delete_after_cache_flush_is_visible_to_reads() {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };

@@ -135,14 +135,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_plans_one_run_and_seeds_differ() {
+    fn plan_is_deterministic_per_seed_and_differs_between_seeds() {
         let plan = |seed| format!("{:?}", Plan::new(seed, Duration::from_secs(60), None));
         assert_eq!(plan(7), plan(7));
         assert_ne!(plan(7), plan(8));
     }
 
     #[test]
-    fn seeds_reach_every_size_and_every_kind() {
+    fn plans_cover_every_cluster_size_and_fault_kind() {
         let plans: Vec<Plan> = (0..200).map(|seed| Plan::new(seed, Duration::from_secs(60), None)).collect();
         for hosts in 3..=7 {
             assert!(plans.iter().any(|plan| plan.hosts == hosts), "no plan has {hosts} hosts");

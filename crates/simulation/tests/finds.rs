@@ -18,19 +18,19 @@ fn plays(seed: u64) {
 /// Covers two bugs. A permanently rejected session reported a frame as rejected although an earlier host had accepted
 /// it. The rejecting host had heard from no other host, so it trusted its own wall clock, which was two hours off.
 #[test]
-fn a_session_that_is_refused_leaves_what_was_sent_unknown() {
+fn rejected_session_reports_frames_in_flight_as_unknown() {
     plays(15);
 }
 
 /// Covers a bug in which an etag of a deleted room matched a new room with the same name.
 #[test]
-fn an_etag_is_of_one_room() {
+fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
     plays(1);
 }
 
 /// Covers a bug with only two hosts up, in which a clock that was two hours slow was taken as correct. That host led
 /// with a time several seconds in the past, and a lease expired early under the next leader.
 #[test]
-fn a_clock_hours_behind_is_not_the_time() {
+fn slow_clock_on_one_host_does_not_expire_leases_early() {
     plays(1793);
 }

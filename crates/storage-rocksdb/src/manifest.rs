@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_followed_as_it_grows_and_when_another_takes_over() {
+    fn manifest_is_tracked_through_appends_and_rotation() {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), 5, b"one");
         let mut manifest = Manifest::follow(folder.path()).unwrap();

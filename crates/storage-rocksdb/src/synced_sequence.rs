@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_survives_reopening_and_its_sequence_only_grows() {
+    fn synced_position_survives_reopening_and_never_decreases() {
         let folder = tempfile::tempdir().unwrap();
         let mut record = SyncedSequence::open(folder.path()).unwrap();
         furnish(folder.path());
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_of_another_format_is_refused_and_not_condemned() {
+    fn store_of_another_format_is_refused_but_not_reported_as_damaged() {
         for format in [FORMAT - 1, FORMAT + 1] {
             let folder = tempfile::tempdir().unwrap();
             furnish(folder.path());
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_without_its_record_is_refused() {
+    fn database_without_its_synced_file_is_refused() {
         for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "MANIFEST-000005"] {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join(file), "").unwrap();
@@ -226,14 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_its_database_is_refused() {
+    fn synced_file_without_its_database_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         SyncedSequence::open(folder.path()).unwrap().record(synced(7)).unwrap();
         assert!(matches!(SyncedSequence::open(folder.path()), Err(EngineError::Damaged(_))));
     }
 
     #[test]
-    fn an_interrupted_first_start_begins_again() {
+    fn store_opens_after_an_interrupted_first_start() {
         let folder = tempfile::tempdir().unwrap();
         File::create(folder.path().join(FILE_NAME)).unwrap();
         SyncedSequence::open(folder.path()).unwrap();

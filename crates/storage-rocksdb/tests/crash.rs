@@ -109,7 +109,7 @@ impl Running {
 }
 
 #[test]
-fn a_killed_process_loses_nothing_that_was_synced_and_a_stopped_one_nothing() {
+fn kill_keeps_synced_writes_and_clean_stop_keeps_all_writes() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     let killed = copy(running.folder.path());
@@ -135,7 +135,7 @@ fn a_power_cut_leaves_a_prefix_that_holds_all_that_was_synced() {
 
 /// Even with segment switches and flushes in between, all families recover to the same write.
 #[test]
-fn a_store_that_was_flushed_is_a_prefix_too() {
+fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions { lap_bytes: 4 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
@@ -196,7 +196,7 @@ fn damage_after_the_synced_point_only_shortens_the_store() {
 
 /// After a power cut, the `SYNCED` file may be half a minute out of date.
 #[test]
-fn damage_before_synced_records_is_refused_though_an_older_sync_is_recorded() {
+fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     running.engine.sync().unwrap();
@@ -211,7 +211,7 @@ fn damage_before_synced_records_is_refused_though_an_older_sync_is_recorded() {
 }
 
 #[test]
-fn a_store_that_goes_on_after_a_power_cut_is_still_guarded() {
+fn lost_synced_writes_are_still_detected_after_power_cut_recovery() {
     let running = Running::new();
     let after = running.after_power_cut();
     cut(after.path(), running.synced);
@@ -240,7 +240,7 @@ fn what_was_staged_before_a_crash_is_removed() {
 }
 
 #[test]
-fn a_folder_in_use_is_refused_with_its_name() {
+fn opening_a_folder_in_use_fails_with_its_path() {
     let folder = tempfile::tempdir().unwrap();
     let _engine = open(folder.path()).unwrap();
     let Err(EngineError::Open(message)) = open(folder.path()) else { panic!("a folder was opened twice") };
@@ -261,7 +261,7 @@ fn a_snapshot_keeps_the_folder_in_use() {
 }
 
 #[test]
-fn a_folder_that_is_a_file_is_refused_with_its_name() {
+fn opening_a_file_as_a_store_fails_with_its_path() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("data");
     File::create(&file).unwrap();
@@ -270,7 +270,7 @@ fn a_folder_that_is_a_file_is_refused_with_its_name() {
 }
 
 #[test]
-fn a_family_of_a_newer_version_is_refused() {
+fn store_with_an_unknown_column_family_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     drop(open(folder.path()).unwrap());
     let mut options = rocksdb::Options::default();

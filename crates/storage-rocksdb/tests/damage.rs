@@ -254,7 +254,7 @@ fn cuts(length: u64, count: u64) -> impl Iterator<Item = Inflicted> {
 }
 
 #[test]
-fn an_undamaged_copy_is_sound() {
+fn undamaged_copy_of_a_store_holds_all_synced_data() {
     let sample = Sample::new();
     let (damage, engine) = open(copy(sample.folder.path()).path());
     let found = contents(&engine.unwrap()).unwrap();
@@ -264,7 +264,7 @@ fn an_undamaged_copy_is_sound() {
 }
 
 #[test]
-fn a_damaged_table_is_noticed() {
+fn corrupt_sst_file_is_detected() {
     let sample = Sample::new();
     for file in sample.files(".sst") {
         let length = sample.length(&file);
@@ -279,7 +279,7 @@ fn a_damaged_table_is_noticed() {
 }
 
 #[test]
-fn a_damaged_log_loses_nothing_that_was_synced() {
+fn corrupt_wal_never_loses_synced_data_silently() {
     let sample = Sample::new();
     // Corruption of records that are already flushed, or of old data in a recycled file, may go undetected.
     let noticed = sample.files("WAL-").into_iter().map(|file| {
@@ -292,7 +292,7 @@ fn a_damaged_log_loses_nothing_that_was_synced() {
 }
 
 #[test]
-fn a_damaged_manifest_or_its_name_is_noticed() {
+fn corrupt_manifest_current_or_synced_file_is_detected() {
     let sample = Sample::new();
     for file in ["MANIFEST", "CURRENT", "SYNCED"].into_iter().flat_map(|part| sample.files(part)) {
         let length = sample.length(&file);
@@ -303,7 +303,7 @@ fn a_damaged_manifest_or_its_name_is_noticed() {
 }
 
 #[test]
-fn a_file_that_only_describes_may_be_damaged() {
+fn corrupt_options_or_identity_file_is_harmless() {
     let sample = Sample::new();
     for file in ["OPTIONS", "IDENTITY"].into_iter().flat_map(|part| sample.files(part)) {
         let length = sample.length(&file);
@@ -314,7 +314,7 @@ fn a_file_that_only_describes_may_be_damaged() {
 }
 
 #[test]
-fn a_scrub_finds_what_nobody_reads() {
+fn scrub_finds_corruption_in_unread_data() {
     let sample = Sample::new();
     let copy = copy(sample.folder.path());
     let table = sample.files(".sst").into_iter().max_by_key(|file| sample.length(file)).unwrap();
@@ -333,7 +333,7 @@ fn a_scrub_finds_what_nobody_reads() {
 }
 
 #[test]
-fn a_compaction_that_meets_damage_says_so_to_the_next_writer() {
+fn corruption_found_by_compaction_fails_the_next_write() {
     let folder = empty_folder();
     let damage = Damage::unattended();
     let options = RocksOptions { lap_bytes: 64 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
@@ -361,7 +361,7 @@ fn a_compaction_that_meets_damage_says_so_to_the_next_writer() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_condemns_nothing() {
+fn unreadable_file_is_not_reported_as_damage() {
     let sample = Sample::new();
     let copy = copy(sample.folder.path());
     // Replace the file with a folder, which makes reading fail even for root.

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_come_back_as_they_went_in() {
+    fn batch_iterates_its_operations_in_insertion_order() {
         let batch = three_kinds();
         let expected = [
             Operation::Put { family: Family::State, key: b"key", value: b"value" },

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_owner_hears_of_the_first_report_alone() {
+    fn damage_callback_runs_only_for_the_first_report() {
         let heard = Arc::new(AtomicU64::new(0));
         let count = heard.clone();
         let damage = Damage::new(move |_| {

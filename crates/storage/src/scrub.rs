@@ -59,7 +59,7 @@ mod tests {
     use crate::{Engine, MemoryEngine, WriteBatch};
 
     #[test]
-    fn every_pair_is_read_once_in_steps() {
+    fn scrub_reads_every_pair_exactly_once() {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
         for family in Family::ALL {

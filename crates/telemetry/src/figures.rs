@@ -96,7 +96,7 @@ mod tests {
     use crate::metrics;
 
     #[test]
-    fn the_last_word_on_a_figure_counts() {
+    fn setting_a_metric_twice_keeps_the_last_value() {
         let mut figures = Figures::default();
         figures.set(&metrics::REPLICAS, 1);
         figures.set(&metrics::REPLICAS, 2);
@@ -107,13 +107,13 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "has other labels")]
-    fn a_label_outside_of_its_bounds_is_a_mistake() {
+    fn label_value_out_of_bounds_panics() {
         Figures::default().set_by(&metrics::ITEMS_SENT, LabelValue::Number(4_096), 1);
     }
 
     #[test]
     #[should_panic(expected = "is of another kind")]
-    fn a_number_is_no_histogram() {
+    fn setting_a_number_on_a_histogram_panics() {
         Figures::default().set(&metrics::ENTRY_DURATION, 1);
     }
 }

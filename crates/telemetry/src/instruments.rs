@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_at_a_bound_lies_below_it() {
+    fn histogram_bucket_bounds_are_inclusive() {
         let histogram = Histogram::new(&metrics::ENTRY_COMMANDS);
         for commands in [0, 1, 2, 3, 1_024, 1_025] {
             histogram.record(commands);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_told_apart_by_method_and_code() {
+    fn call_durations_are_labelled_by_method_and_code() {
         let instruments = GatewayInstruments::default();
         for (path, code) in [("/conclave.v1.RoomService/GetRoom", 0), ("/conclave.v1.RoomService/GetRoom", 14)] {
             instruments.call_ended(path, code, Duration::from_millis(3));

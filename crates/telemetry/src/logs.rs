@@ -169,14 +169,14 @@ mod tests {
     const SPAN: &str = "0000000000000002";
 
     #[test]
-    fn a_line_for_people_ends_in_its_trace() {
+    fn text_log_line_ends_with_its_trace_and_span_ids() {
         let lines = logged(LogFormat::Text);
         assert!(lines[0].ends_with(r#"  INFO here: plain shard=7 name="a\n\"b\"""#), "{}", lines[0]);
         assert!(lines[1].ends_with(&format!("  WARN here: traced trace_id={TRACE} span_id={SPAN}")), "{}", lines[1]);
     }
 
     #[test]
-    fn a_line_of_json_is_an_object_with_its_trace() {
+    fn json_log_line_includes_its_trace_and_span_ids() {
         let lines: Vec<Map<String, Value>> =
             logged(LogFormat::Json).iter().map(|line| serde_json::from_str(line).unwrap()).collect();
         let fields = serde_json::json!({ "message": "plain", "shard": 7, "name": "a\n\"b\"" });

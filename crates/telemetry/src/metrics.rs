@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_keep_to_the_conventions_and_are_there_once() {
+    fn metric_names_are_unique_and_follow_the_conventions() {
         let mut names = BTreeSet::new();
         for metric in all() {
             let name = metric.prometheus_name();

@@ -83,7 +83,7 @@ mod tests {
     use crate::metrics;
 
     #[test]
-    fn a_page_reads_as_prometheus_wants_it() {
+    fn metrics_page_matches_the_prometheus_text_format() {
         let duration = Histogram::new(&metrics::ENTRY_DURATION);
         for ms in [1, 3, 40_000] {
             duration.record_time(Duration::from_millis(ms));
@@ -143,7 +143,7 @@ process_cpu_seconds_total 0.25
     }
 
     #[test]
-    fn what_would_break_a_line_is_escaped() {
+    fn special_characters_in_help_and_labels_are_escaped() {
         static ODD: Metric = Metric {
             name: "odd",
             known_as: None,

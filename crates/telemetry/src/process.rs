@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_shows_everything_that_the_registry_promises() {
+    fn all_registered_process_metrics_are_reported() {
         let figures = Figures::of(&read);
         let value = |metric: &Metric| {
             let family = figures.families().find(|family| family.metric.name == metric.name);

@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_starts_at_its_first_point_and_again_after_a_gap() {
+    fn series_start_time_is_its_first_export_and_resets_after_a_gap() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let series = |shard| (metrics::REPLICA_APPLIED.name, vec![LabelValue::Number(shard)]);
         let first = start_times(&figures(&[1]), &StartTimes::new(), at(1));

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_traces_are_begun_as_asked_for() {
+    fn sampler_selects_the_configured_fraction_of_calls() {
         const CALLS: usize = 10_000;
         for (part, expected) in [(0.0, 0), (0.01, 100), (0.3, 3_000), (1.0, CALLS)] {
             let chooser = Chooser::new(part);

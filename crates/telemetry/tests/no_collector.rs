@@ -7,7 +7,7 @@ use conclave_telemetry::{Settings, trace};
 use http::{HeaderMap, HeaderValue};
 
 #[tokio::test]
-async fn without_a_collector_a_callers_context_is_left_alone() -> Result<(), Box<dyn Error + Send + Sync>> {
+async fn trace_context_is_forwarded_unchanged_without_a_collector() -> Result<(), Box<dyn Error + Send + Sync>> {
     let variables = [
         ("OTEL_TRACES_SAMPLER", "always_on"),
         ("OTEL_METRIC_EXPORT_INTERVAL", "often"),

@@ -11,7 +11,7 @@ fn engine() -> (FaultyEngine, Arc<DiskFaults>) {
 }
 
 #[test]
-fn a_process_that_was_refused_space_writes_nothing_more() {
+fn after_a_disk_full_error_writes_fail_until_restart() {
     let (engine, faults) = engine();
     let write = |key: &[u8]| {
         let mut batch = WriteBatch::new();

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_stays_as_heard_and_ages_by_the_monotonic_clock() {
+    fn peer_clock_reading_ignores_wall_clock_jumps_and_expires() {
         let hands = Arc::new(Hands { wall: AtomicU64::new(10_000), monotonic: AtomicU64::new(5) });
         let clocks = PeerClocks::new(hands.clone());
         let node = NodeUuid([1; 16]);

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_takes_what_waits_until_it_is_full() {
+    fn queued_frames_are_packed_up_to_the_message_size_limit() {
         let (tx, mut rx) = mpsc::channel(16);
         for _ in 0..9 {
             tx.try_send(Bytes::from(vec![0; 1_000])).unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_keep_their_meaning() {
+    fn peer_errors_round_trip_through_frames() {
         for error in
             [PeerError::Busy, PeerError::Refused("no replica".into()), PeerError::Unreachable("stopped".into())]
         {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_survives_the_wire_and_a_bad_group_does_not() {
+    fn valid_call_round_trips_and_invalid_frames_are_refused() {
         let call = PeerCall {
             group: GroupId(7),
             to: ReplicaId(2),

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_counts_once_both_sides_know_it() {
+    fn cluster_uuid_is_compared_only_once_both_sides_know_it() {
         let (ours, theirs) = pair();
         ours.learn_cluster(ClusterUuid([1; 16])).unwrap();
         assert!(theirs.accept(&ours.hello(None, Lane::Control)).is_ok());
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_refused_with_the_reason() {
+    fn mismatched_or_malformed_hello_is_refused_with_the_reason() {
         let (ours, theirs) = pair();
         let good = ours.hello(Some(THEIRS), Lane::Data);
         let refused = |change: fn(&mut PeerHello)| {

@@ -160,7 +160,7 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_with_the_limit() {
 }
 
 #[tokio::test]
-async fn a_slow_group_is_busy_and_stops_no_other() {
+async fn slow_group_answers_busy_without_blocking_other_groups() {
     let (ann, bob) = pair().await;
     let limit = PeerTransportOptions::default().group_frames;
     // One call runs, `limit` calls are queued, and the last one exceeds the limit.
@@ -192,7 +192,7 @@ async fn the_senders_queue_is_bounded() {
 }
 
 #[tokio::test]
-async fn another_node_is_refused() {
+async fn call_that_reaches_the_wrong_node_is_refused() {
     let (ann, bob) = pair().await;
     let carl = NodeUuid([0xc; 16]);
     let refused = ann.transport.call(bob.at(Some(carl)), Lane::Control, call(1, "x"), DEADLINE).await;
@@ -233,7 +233,7 @@ async fn a_call_ends_at_its_deadline() {
 }
 
 #[tokio::test]
-async fn a_peer_that_went_is_unreachable_at_once_and_found_again_when_it_returns() {
+async fn calls_to_a_stopped_peer_fail_fast_and_succeed_after_its_restart() {
     let (ann, bob) = pair().await;
     let target = bob.at(Some(BOB));
     let again = bob.address;
@@ -269,7 +269,7 @@ async fn a_moved_node_is_found_by_its_uuid() {
 }
 
 #[tokio::test]
-async fn both_sides_of_a_control_lane_hear_the_others_clock() {
+async fn both_sides_of_a_control_stream_receive_the_peers_clock() {
     let (ann, bob) = pair().await;
     ann.transport.call(bob.at(Some(BOB)), Lane::Control, call(1, "x"), DEADLINE).await.unwrap();
     assert_eq!(ann.transport.clocks().reading(BOB).map(|reading| reading.wall), Some(Timestamp(bob.wall_ms)));
@@ -277,7 +277,7 @@ async fn both_sides_of_a_control_lane_hear_the_others_clock() {
 }
 
 #[tokio::test]
-async fn a_stopped_transport_calls_nobody() {
+async fn calls_fail_after_the_transport_is_shut_down() {
     let (ann, bob) = pair().await;
     ann.transport.shutdown().await;
     let refused = ann.transport.call(bob.at(None), Lane::Data, call(1, "x"), DEADLINE).await;

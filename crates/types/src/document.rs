@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_fits_where_the_clocks_end_and_nowhere_else() {
+    fn update_is_new_only_if_it_starts_at_the_documents_clock() {
         let update = adds(1, 3, 5);
         assert_eq!(fit(&update, &[(1, 3)]), Fit::New);
         for known in [0, 2, 4] {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_builds_on_must_be_there() {
+    fn update_with_a_missing_dependency_is_a_gap() {
         let required = vec![RequiredClock { client: YjsClient(2), clock: 7 }];
         let update = UpdateClocks { required, ..adds(1, 0, 1) };
         assert_eq!(fit(&update, &[(2, 6)]), Fit::Gap);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_is_never_known_already() {
+    fn update_with_deletions_always_counts_as_new() {
         assert_eq!(fit(&UpdateClocks { deletes: true, ..adds(1, 0, 1) }, &[(1, 1)]), Fit::New);
         assert_eq!(fit(&UpdateClocks::default(), &[]), Fit::Known);
     }

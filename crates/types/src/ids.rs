@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_survive_their_text_form() {
+    fn ids_round_trip_through_text() {
         let node = NodeUuid([7; 16]);
         assert_eq!(node.to_string().parse(), Ok(node));
         let room = RoomUid { slot: Slot(16_383), number: RoomNumber(u64::MAX) };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_text_is_refused() {
+    fn malformed_ids_are_rejected() {
         assert!("".parse::<SessionId>().is_err());
         assert!("ü".repeat(16).parse::<SessionId>().is_err());
         assert!("12".parse::<DeliveryId>().is_err());

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_lower_case_and_short() {
+    fn room_names_must_be_short_lowercase_labels() {
         for good in ["a", "my-room", "0", &"x".repeat(63)] {
             assert!(good.parse::<RoomName>().is_ok(), "{good}");
         }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_allow_unicode_but_no_control_characters() {
+    fn queue_names_allow_unicode_but_no_control_characters() {
         for good in ["jobs", "Aufträge 2", &"x".repeat(128)] {
             assert!(good.parse::<QueueName>().is_ok(), "{good}");
         }
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_canonical() {
+    fn document_paths_must_be_canonical() {
         for good in ["a", "notes/Ideen 2.md", ".hidden", "a/..b/c", &"x".repeat(512)] {
             assert!(good.parse::<DocumentPath>().is_ok(), "{good}");
         }

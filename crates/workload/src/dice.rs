@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_acts_the_same_way_and_another_does_not() {
+    fn random_numbers_are_deterministic_per_seed() {
         let rolls = |seed| -> Vec<usize> {
             let mut dice = Dice::new(seed);
             (0..8).map(|_| dice.roll(1_000)).collect()
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shuffle_loses_nothing() {
+    fn shuffle_reorders_and_keeps_all_elements() {
         let mut things: Vec<u32> = (0..50).collect();
         Dice::new(1).shuffle(&mut things);
         assert!(!things.is_sorted());

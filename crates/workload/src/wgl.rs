@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_with_an_order_has_one() {
+    fn linearizable_history_is_accepted() {
         assert_eq!(judge(&[]), Order::Exists);
         assert_eq!(judge(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
         // The operations are concurrent, so either may come first.
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_what_was_overwritten_has_none() {
+    fn read_of_an_overwritten_value_is_not_linearizable() {
         assert_eq!(judge(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(0))]), Order::None { ordered: 1 });
         let back = [(1, 9, Do::Set(1)), (2, 3, Do::Read(1)), (4, 5, Do::Read(0))];
         assert!(matches!(judge(&back), Order::None { .. }));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_may_have_happened_late_or_never() {
+    fn write_with_unknown_outcome_may_take_effect_late_or_never() {
         assert_eq!(judge(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0)), (5, 6, Do::Read(1))]), Order::Exists);
         assert_eq!(judge(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
         let back = [(1, 0, Do::Set(1)), (3, 4, Do::Read(1)), (5, 6, Do::Read(0))];
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_without_end_is_given_up() {
+    fn search_over_the_configuration_limit_reports_too_hard() {
         // Many concurrent writes, and a read that matches none of their orders.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_arrive_in_order_and_the_status_is_kept() {
+    fn run_passes_output_lines_in_order_and_returns_the_exit_status() {
         let mut lines = Vec::new();
         let end = run(shell("echo one; echo two; exit 3"), ample(), |line| lines.push(line.to_owned())).unwrap();
         assert_eq!(lines, ["one", "two"]);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_out_of_time_dies_with_what_it_started() {
+    fn timeout_kills_the_process_and_its_children() {
         let mut child = None;
         let script = "sleep 600 & echo $!; wait";
         let end = run(shell(script), Duration::from_millis(300), |line| child = line.parse::<u32>().ok()).unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parent_is_found_behind_an_odd_name() {
+    fn parent_id_is_parsed_despite_parentheses_in_the_command_name() {
         assert_eq!(parent_from_stat("12 (a b) c) S 7 12 12 0"), Some(7));
         assert_eq!(parent_from_stat("nonsense"), None);
     }

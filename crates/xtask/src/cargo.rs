@@ -351,7 +351,7 @@ not json
 "##;
 
     #[test]
-    fn tests_and_binaries_are_told_apart_and_build_scripts_left_out() {
+    fn parse_artifacts_separates_tests_from_binaries_and_skips_build_scripts() {
         let artifacts = parse_artifacts(MESSAGES);
         assert_eq!(artifacts.binaries, [("conclave".to_owned(), PathBuf::from("/t/release/conclave"))]);
         assert_eq!(artifacts.tests.len(), 1);
@@ -360,7 +360,7 @@ not json
     }
 
     #[test]
-    fn packages_may_have_tests_of_one_name() {
+    fn tests_with_the_same_name_are_selected_by_package() {
         let test = |package: &str| TestExecutable {
             package: package.to_owned(),
             package_root: PathBuf::new(),
@@ -374,7 +374,7 @@ not json
     }
 
     #[test]
-    fn a_package_id_without_a_name_takes_the_folder() {
+    fn package_name_falls_back_to_the_folder_name() {
         assert_eq!(package_name("path+file:///src/conclave-tests#0.1.0"), "conclave-tests");
         assert_eq!(package_name("path+file:///src/tests#conclave-tests@0.1.0"), "conclave-tests");
     }

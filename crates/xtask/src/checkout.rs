@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_both_checkouts_hold_is_as_old_as_where_it_was_built() {
+    fn identical_file_gets_the_mtime_from_the_checkout_that_built_it() {
         let folders = Folders::new("same");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         let long_ago = make_old(&ours);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_build_that_was_not_noted_all_is_new() {
+    fn unrecorded_build_marks_all_sources_as_new() {
         let folders = Folders::new("unnoted");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         folders.claim("ours");

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_not_compile_is_told_from_what_cannot_be_had() {
+    fn marker_files_distinguish_fetch_failures_from_build_failures() {
         let folder = std::env::temp_dir().join(format!("conclave-clients-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
         for (fetch, build, fetched, built) in

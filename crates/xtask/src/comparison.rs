@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_is_that_of_the_requirement_and_not_of_the_tool() {
+    fn nats_version_is_read_from_the_require_line_of_go_mod() {
         let go_mod = "go 1.26.0\n\ntool github.com/nats-io/nats-server/v2\n\nrequire (\n\tgolang.org/x/sys v0.50.0\n\t\
                       github.com/nats-io/nats-server/v2 v2.15.3 // indirect\n)\n";
         assert_eq!(pinned_version(go_mod), Some("v2.15.3"));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn only_peers_are_compared() {
+    fn only_names_of_other_systems_select_a_comparison() {
         let named = |name: &str| Peer::named(&[name.to_owned()]);
         assert_eq!((named("nats"), named("rabbitmq"), named("send")), (Some(Peer::Nats), Some(Peer::RabbitMq), None));
         assert_eq!((named("yjs"), Peer::named(&[])), (Some(Peer::Yjs), None));

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_intended_edges_are_allowed() {
+    fn dependencies_listed_in_the_rules_are_allowed() {
         let graph = graph(&[
             ("conclave-room", "conclave-types", Kind::Normal),
             ("conclave-room", "conclave-testkit", Kind::Development),
@@ -100,25 +100,25 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_outwards_is_found() {
+    fn dependency_on_an_outer_crate_is_reported() {
         let graph = graph(&[("conclave-room", "conclave-raft", Kind::Normal)]);
         assert_eq!(violations(&graph), ["conclave-room must not depend on conclave-raft"]);
     }
 
     #[test]
-    fn a_crate_without_a_place_is_found() {
+    fn crate_missing_from_the_rules_is_reported() {
         let graph = Graph::of(&["conclave-common"], &[]);
         assert!(violations(&graph)[0].starts_with("conclave-common has no place"));
     }
 
     #[test]
-    fn a_foreign_library_is_named_by_its_owner_alone_even_in_tests() {
+    fn dev_dependency_on_a_library_owned_by_another_crate_is_reported() {
         let graph = graph(&[("conclave-host", "openraft", Kind::Development)]);
         assert_eq!(violations(&graph), ["conclave-host names openraft, which only conclave-raft may"]);
     }
 
     #[test]
-    fn a_pure_crate_reaches_no_runtime_even_through_others() {
+    fn transitive_tokio_dependency_of_a_pure_crate_is_reported() {
         let graph = graph(&[("conclave-room", "innocent", Kind::Normal), ("innocent", "tokio", Kind::Normal)]);
         assert_eq!(
             violations(&graph),
@@ -127,13 +127,13 @@ mod tests {
     }
 
     #[test]
-    fn a_build_tool_is_not_reached_by_what_it_built() {
+    fn dependencies_of_build_dependencies_are_ignored() {
         let graph = graph(&[("conclave-room", "generator", Kind::Build), ("generator", "tokio", Kind::Normal)]);
         assert_eq!(violations(&graph), Vec::<String>::new());
     }
 
     #[test]
-    fn a_simulated_crate_does_not_link_the_store() {
+    fn rocksdb_dependency_of_a_simulated_crate_is_reported() {
         let edges = [("conclave-host", "wrapper", Kind::Normal), ("wrapper", "librocksdb-sys", Kind::Normal)];
         let found = violations(&graph(&edges));
         assert_eq!(found.len(), 1, "{found:?}");
@@ -141,14 +141,14 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_links_the_state_machine_through_another_crate_is_found() {
+    fn transitive_client_dependency_on_the_state_machine_is_reported() {
         let edges = [("conclave-client", "wrapper", Kind::Normal), ("wrapper", "conclave-room", Kind::Normal)];
         let path = "conclave-client -> wrapper -> conclave-room";
         assert_eq!(violations(&graph(&edges)), [format!("conclave-client must not link the state machine: {path}")]);
     }
 
     #[test]
-    fn tests_of_a_pure_crate_do_not_link_the_store() {
+    fn rocksdb_dev_dependency_of_a_pure_crate_is_reported() {
         let edges = [
             ("conclave-room", "conclave-testkit", Kind::Development),
             ("conclave-testkit", "librocksdb-sys", Kind::Normal),

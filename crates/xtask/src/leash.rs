@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_process_in_a_group_of_its_own_ends_with_the_task() {
+    fn closing_stdin_kills_a_stopped_descendant_in_another_process_group() {
         let mut leash = Command::new(std::env::current_exe().expect("this test"));
         leash.args(["--exact", "leash::tests::a_script_on_a_leash", "--nocapture"]);
         leash.env(SCRIPT, "setsid sleep 600 & echo; echo started $!; kill -STOP $!; wait");

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_in_code_and_to_other_servers_are_left_alone() {
+    fn external_links_and_links_in_code_blocks_are_ignored() {
         let text =
             "see [a](a.md) and [b](https://b.example/x) or [c](c.md#part \"title\")\n```\n[d](d.md)\n```\n[e](#e)";
         assert_eq!(local_links(text), ["a.md", "c.md#part", "#e"]);

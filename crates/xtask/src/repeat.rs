@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suite_is_named_and_the_rest_may_be_left_out() {
+    fn parse_requires_a_suite_and_accepts_optional_count_and_filters() {
         let wanted = |times, filters: &[&str]| Wanted {
             suite: "queues".to_owned(),
             times,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn suites_that_start_the_build_with_faults_are_listed() {
+    fn all_suites_that_use_the_fault_injection_binary_are_listed() {
         let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
         let suites = Path::new(&package).join("../../tests/suites");
         let mut found = BTreeSet::new();

@@ -29,7 +29,7 @@ const POWER: Suite = Suite {
     variable: "CONCLAVE_POWER_CUTS",
     default: 100,
     target: "power",
-    test: "no_power_cut_loses_what_was_acknowledged",
+    test: "power_cuts_lose_no_acknowledged_write",
     each: Duration::from_secs(30),
 };
 
@@ -39,7 +39,7 @@ const DAMAGE: Suite = Suite {
     variable: "CONCLAVE_DAMAGES",
     default: 500,
     target: "damage",
-    test: "damage_is_never_served_and_always_mended",
+    test: "damaged_data_is_never_served_and_the_host_repairs_itself",
     each: Duration::from_secs(20),
 };
 
@@ -70,7 +70,7 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
         needs_product: true,
         package: SUITES,
         target: "torture",
-        test: "whatever_fails_nothing_acknowledged_is_lost",
+        test: "random_faults_of_all_kinds_lose_no_acknowledged_write",
         environment,
         limit: lasts + AROUND_TORTURE,
         command: format!("cargo xtask torture --minutes {minutes}{seed}"),
@@ -94,7 +94,7 @@ pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
         needs_product: false,
         package: "conclave-fuzz",
         target: "fuzz",
-        test: "no_input_does_harm",
+        test: "no_fuzz_input_crashes_or_violates_an_invariant",
         environment: vec![("CONCLAVE_FUZZ_SECONDS", lasts.as_secs().to_string()), ("CONCLAVE_SEED", seed.to_string())],
         limit: lasts + AROUND_FUZZ,
         command: format!("cargo xtask fuzz --minutes {minutes} --seed {seed}"),
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_number_may_be_given() {
+    fn size_flag_is_optional_and_must_be_a_positive_number() {
         let number = |arguments: &[&str]| {
             let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
             number("--cuts", 100, &arguments)
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torture_has_minutes_and_perhaps_a_seed() {
+    fn minutes_and_seed_flags_are_optional_and_validated() {
         let read = |arguments: &[&str]| {
             let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
             minutes_and_seed(20, &arguments)

@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_to_type_names_every_package() {
+    fn install_command_lists_every_missing_package() {
         let commands = apt_commands(Installer::Person, &["g++", "libclang-dev"]);
         assert_eq!(
             commands.join(" && "),
@@ -256,19 +256,19 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_comparison_is_needed_for_the_tests() {
+    fn tests_and_the_rabbitmq_comparison_need_separate_packages() {
         assert!(Purpose::Faults.includes(Purpose::Build) && !Purpose::Faults.includes(Purpose::RabbitMq));
         assert!(Purpose::RabbitMq.includes(Purpose::Build) && !Purpose::RabbitMq.includes(Purpose::Faults));
     }
 
     #[test]
-    fn a_trial_needs_no_cpp_compiler_and_no_libclang() {
+    fn build_without_rocksdb_needs_no_cpp_compiler_or_libclang() {
         let needed = NEEDS.iter().filter(|need| Purpose::Trial.includes(need.purpose)).map(|need| need.package);
         assert_eq!(needed.collect::<Vec<_>>(), ["gcc"]);
     }
 
     #[test]
-    fn libclang_is_told_from_its_neighbours() {
+    fn libclang_is_distinguished_from_similar_file_names() {
         for good in ["libclang.so", "libclang.so.1", "libclang-14.so.1", "libclang-14.so", "libclang.dylib"] {
             assert!(is_libclang(Path::new(good)), "{good}");
         }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn the_compilers_are_the_strings_that_cargo_remembers() {
+    fn compiler_strings_stay_fixed_to_avoid_rebuilding_rocksdb() {
         assert_eq!(CACHED_COMPILERS, [("CC", "ccache cc"), ("CXX", "ccache c++")]);
     }
 }

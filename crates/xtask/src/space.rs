@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_compilers_memory_goes() {
+    fn only_incremental_cache_folders_are_selected_for_deletion() {
         let target = std::env::temp_dir().join(format!("conclave-space-{}", std::process::id()));
         for folder in ["release/incremental", "release/deps", "simulation/incremental"] {
             fs::create_dir_all(target.join(folder)).expect("a folder");

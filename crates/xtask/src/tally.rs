@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn result_lines_are_read() {
+    fn test_result_lines_are_parsed_into_counts() {
         let line = "test result: FAILED. 12 passed; 3 failed; 0 ignored; 0 measured; 1 filtered out; finished in 0.02s";
         assert_eq!(Tally::from_result_line(line), Some(Tally { passed: 12, failed: 3, skipped: 0 }));
         let line = "test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out";
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn other_lines_are_not_results() {
+    fn other_output_lines_are_not_parsed_as_results() {
         for line in
             ["", "test names::tests::result ... ok", "running 3 tests", "test result: what", "3 passed, 0 failed"]
         {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_closing_line_is_plain_and_can_be_read() {
+    fn summary_line_round_trips_through_format_and_parse() {
         let mut tally = Tally { passed: 40, failed: 1, skipped: 0 };
         tally += Tally { passed: 2, failed: 0, skipped: 0 };
         assert_eq!(tally.to_string(), "42 passed, 1 failed");
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_skipped_test_has_not_passed() {
+    fn skipped_tests_do_not_count_as_passed() {
         assert!(Tally::is_skipped_line("skipped: power_cuts: no right to make namespaces"));
         assert!(!Tally::is_skipped_line("test skipped: it ... ok") && !Tally::is_skipped_line("skipped:"));
         let mut tally = Tally { passed: 5, failed: 0, skipped: 0 };

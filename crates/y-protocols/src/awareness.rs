@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_is_read_as_y_protocols_writes_it() {
+    fn awareness_update_is_decoded_in_the_y_protocols_format() {
         let bytes = [&[1, 7, 3, 13], &r#"{"user":"ada"}"#.as_bytes()[..13]].concat();
         let entries = decode(&bytes).unwrap();
         assert_eq!(entries, [Entry { client: 7, clock: 3, state: r#"{"user":"ada""#.to_owned() }]);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn an_editor_is_told_of_others_and_of_their_leaving_once() {
+    fn remote_states_and_removals_are_sent_to_the_editor_once() {
         let mut heard = Heard::default();
         assert_eq!(told(heard.hear(1, &update(&[(7, 1, "{}")]))), [(7, 1, "{}".to_owned())]);
         assert_eq!(heard.hear(1, &update(&[(7, 1, "{}")])), None, "told already");
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_another_window_shows_by_now_has_not_gone() {
+    fn reconnected_client_is_not_removed_when_its_old_source_leaves() {
         let mut heard = Heard::default();
         heard.hear(1, &update(&[(7, 1, "{}")]));
         assert_eq!(told(heard.hear(2, &update(&[(7, 2, "{}")]))), [(7, 2, "{}".to_owned())]);
@@ -284,14 +284,14 @@ mod tests {
 
     /// An editor drops its connection if it reads a number above `MAX_NUMBER`.
     #[test]
-    fn a_clock_as_high_as_may_be_is_not_counted_on() {
+    fn awareness_clock_is_not_incremented_beyond_its_maximum() {
         let mut heard = Heard::default();
         heard.hear(1, &update(&[(7, MAX_NUMBER, "{}")]));
         assert_eq!(told(heard.hear(1, &[])), [(7, MAX_NUMBER, "null".to_owned())]);
     }
 
     #[test]
-    fn what_an_editor_repeats_of_others_is_not_shown_as_its_own() {
+    fn echoed_remote_states_are_not_published_as_the_editors_own() {
         let mut heard = Heard::default();
         heard.hear(1, &update(&[(7, 4, "{}")]));
         let mut shown = Shown::default();
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_portrait_is_shown_whole() {
+    fn awareness_state_with_a_48_kib_picture_is_not_reduced() {
         let portrait = "x".repeat(48 << 10);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let mut shown = Shown::default();
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_is_too_large_is_shown_reduced_and_its_editor_is_told_once() {
+    fn oversized_awareness_state_is_reduced_and_reported_once() {
         let portrait = "x".repeat(MAX_AWARENESS_BYTES);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let rest = r#"{"user":{"name":"ada"}}"#;
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_clients_as_may_be_fit() {
+    fn maximum_number_of_clients_fits_in_the_awareness_size_limit() {
         let state = format!(r#"{{"name":"ada","portrait":"{}"}}"#, "x".repeat(100));
         let entries: Vec<_> =
             (0..MAX_ENTRIES).map(|client| (MAX_NUMBER - client, MAX_NUMBER, state.as_str())).collect();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_show_is_kept_up_to_a_limit() {
+    fn remote_awareness_states_are_stored_up_to_a_size_limit() {
         let mut heard = Heard::default();
         let portrait = format!(r#"{{"portrait":"{}"}}"#, "x".repeat(60 << 10));
         for client in 1..=20 {
@@ -362,7 +362,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_do_harm(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn random_bytes_do_not_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let mut heard = Heard::default();
             heard.hear(1, &bytes);
             let _ = Shown::default().take(&bytes, &heard);

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_cannot_be_helped_is_told_not_to_come_back() {
+    fn only_permanent_errors_map_to_final_close_codes() {
         for code in [Code::InvalidArgument, Code::Unauthenticated, Code::PermissionDenied, Code::NotFound] {
             assert!(Close::of(code, "").is_final(), "{code:?}");
         }
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_reason_is_cut_between_characters() {
+    fn long_close_reason_is_truncated_at_a_character_boundary() {
         let close = Close::new(Close::TRY_AGAIN, "ä".repeat(100));
         assert_eq!(close.reason, "ä".repeat(61));
     }

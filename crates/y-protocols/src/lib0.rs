@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn numbers_and_text_round_trip() {
         for number in [0, 1, 127, 128, 16_383, 16_384, u64::from(u32::MAX), (1 << 53) - 1] {
             let mut bytes = Vec::new();
             bytes.put_number(number);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_early_or_counts_too_far_is_refused() {
+    fn truncated_input_oversized_numbers_and_bad_utf8_are_rejected() {
         assert_eq!(Reader::new(&[]).number(), Err(MessageError::Truncated));
         assert_eq!(Reader::new(&[0x80; 3]).number(), Err(MessageError::Truncated));
         assert_eq!(Reader::new(&[0x80; 8]).number(), Err(MessageError::Number));

@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_read_as_the_editors_write_them() {
+    fn editor_messages_are_decoded_in_both_dialects() {
         assert_eq!(Message::read(&[0, 0, 1, 0]), Ok(Message::SyncStep1(&[0])));
         assert_eq!(Message::read(&[0, 1, 2, 0, 0]), Ok(Message::SyncStep2(&EMPTY_UPDATE)));
         assert_eq!(Message::read(&[0, 2, 2, 0, 0]), Ok(Message::Update(&EMPTY_UPDATE)));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_refused() {
+    fn malformed_editor_messages_are_rejected() {
         assert_eq!(Message::read(&[]), Err(MessageError::Truncated));
         assert_eq!(Message::read(&[0]), Err(MessageError::Truncated));
         assert_eq!(Message::read(&[0, 3, 0]), Err(MessageError::SyncKind(3)));
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn ours_are_written_as_the_editors_read_them() {
+    fn server_messages_are_encoded_in_both_dialects() {
         let (plain, named) = (Dialect::YWebsocket, Dialect::Hocuspocus { name: "d".to_owned() });
         assert_eq!(plain.sync_step_1(&[0]), [0, 0, 1, 0]);
         assert_eq!(named.update(&EMPTY_UPDATE), [1, b'd', 0, 2, 2, 0, 0]);
@@ -291,7 +291,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_do_harm(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn random_bytes_do_not_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = Message::read(&bytes);
             let _ = Message::read_named(&bytes);
         }

@@ -76,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn a_versioned_provider_is_told_that_its_token_does_not_suffice() {
+    fn forbidden_document_sends_denied_and_close_to_a_versioned_provider() {
         let forbidden = Close::new(Close::FORBIDDEN, "x");
         let told = Provider::Versioned.close_document(&document(), &forbidden);
         assert_eq!(told, [document().denied("x"), document().close("x").unwrap()]);
     }
 
     #[test]
-    fn an_ended_token_lets_every_provider_reconnect() {
+    fn expired_token_close_code_lets_every_provider_version_reconnect() {
         let over = || Close::new(Close::UNAUTHENTICATED, "the token is over");
         assert_eq!(Provider::Versioned.close_socket(over()), over());
         assert_eq!(Provider::Unversioned.close_socket(over()), Close::new(4205, "the token is over"));

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_names_its_number_and_no_other_bytes_do() {
+    fn number_of_accepts_only_the_unmodified_body() {
         let mut book = Book::new("rooms/a".to_owned());
         let (number, body) = book.ask(Kind::Message);
         assert_eq!(book.number_of(Kind::Message, &body), Some(number));

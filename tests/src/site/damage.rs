@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damage_goes_where_it_is_told() -> Result<()> {
+    fn damage_changes_the_requested_part_of_the_newest_store() -> Result<()> {
         let data = tempfile::tempdir()?;
         for folder in ["store", "store-2", "store-2/staging"] {
             std::fs::create_dir(data.path().join(folder))?;

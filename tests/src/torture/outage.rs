@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_gap_after_a_fault_is_its_doing() {
+    fn the_longest_write_gap_after_a_fault_is_attributed_to_it() {
         let history = history(&[900, 1_050, 2_500, 2_600, 9_900], &[("kill", 1_000, 2_000)]);
         let found = by_kind(&history);
         assert_eq!(found["kill"].longest(), Duration::from_millis(7_300));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_beside_another_fault_is_not_measured() {
+    fn a_failover_close_to_another_fault_is_not_measured() {
         let alone = [("kill", 10_000, 12_000)];
         let beside = [("kill", 10_000, 12_000), ("pause", 8_500, 9_000)];
         let writes = [9_990, 11_000];
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_of_those_that_were_seen() {
+    fn percentiles_and_histogram_match_the_recorded_durations() {
         let distribution = Distribution::of((1..=100).rev().map(Duration::from_millis).collect());
         assert_eq!(distribution.percentile(50), Duration::from_millis(50));
         assert_eq!(distribution.percentile(99), Duration::from_millis(99));

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes_and_a_seed_acts_the_same_way() {
+    fn schedule_covers_every_fault_kind_and_is_deterministic() {
         let choices = |seed| -> Vec<Choice> {
             let mut schedule = schedule(seed);
             (0..Kind::ALL.len()).filter_map(|_| schedule.choose(&calm())).collect()
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_killed_where_one_is_and_nothing_else_is_wrong() {
+    fn kill_leader_fault_targets_only_a_current_leader() {
         let mut schedule = Schedule::new(1, vec![Kind::KillLeader], 3);
         assert_eq!(schedule.choose(&Situation { leaders: Vec::new(), ..calm() }), None);
         let choice = schedule.choose(&calm()).expect("a leader");

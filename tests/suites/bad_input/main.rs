@@ -40,7 +40,7 @@ const EXPECTED_ALARMS: [&str; 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_input_gets_its_status_and_harms_nobody() -> Result<()> {
+async fn bad_input_gets_an_error_and_other_clients_are_unaffected() -> Result<()> {
     tokio::time::timeout(ALL_WITHIN, run()).await.context("the cases took too long")?
 }
 

@@ -150,12 +150,12 @@ pub fn refused_vectors() -> Vec<(&'static str, Bytes)> {
 }
 
 #[test]
-fn the_nested_update_is_the_one_that_was_measured() {
+fn the_deeply_nested_update_has_200011_bytes() {
     assert_eq!(refused()[0].1.len(), 200_011);
 }
 
 #[test]
-fn what_is_pushed_as_valid_is_valid() {
+fn the_valid_sample_updates_pass_validation() {
     for update in [everything(9), letter(9), orphan(9, 3), inside_a_letter(9, 8), longest_run(), binary(9, 10_000)] {
         conclave_document::admit(&update).expect("valid");
     }

@@ -34,7 +34,7 @@ async fn healthy_run(clients: Vec<Client>) -> Result<History> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_healthy_run_is_accepted_and_each_falsification_is_caught() {
+async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
     with_cluster(|cluster| async move {
         let mut clients = Vec::new();
         for participant in ["ann", "bob"] {
@@ -75,7 +75,7 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
 
 /// Every row of `docs/guarantees.md` names its tests as `file`: `test`.
 #[test]
-fn every_promise_names_tests_that_exist() -> Result<()> {
+fn every_documented_guarantee_names_existing_tests() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
     let promises = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
     let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && line.contains(".rs`")).collect();

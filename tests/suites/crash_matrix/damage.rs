@@ -14,8 +14,8 @@ use super::{ROOM, VICTIM, plain};
 
 /// A power cut during a write leaves a partial record. All records before it stay valid.
 #[test]
-fn a_torn_end_of_the_log_is_what_a_crash_leaves() {
-    with_faults("damage::a_torn_end_of_the_log_is_what_a_crash_leaves", plain(), &[], async |site| {
+fn a_torn_log_tail_is_not_treated_as_corruption() {
+    with_faults("damage::a_torn_log_tail_is_not_treated_as_corruption", plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         site.kill_host(VICTIM)?;
@@ -47,8 +47,8 @@ fn a_host_whose_log_is_corrupt_is_rebuilt() {
 
 /// The host crashes after marking its store as damaged and before creating the new one. The mark must survive.
 #[test]
-fn a_condemned_store_stays_condemned() {
-    with_faults("damage::a_condemned_store_stays_condemned", plain(), &[], async |site| {
+fn a_store_marked_as_damaged_is_still_replaced_after_a_crash() {
+    with_faults("damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash", plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(50).await?;
         site.kill_host(VICTIM)?;

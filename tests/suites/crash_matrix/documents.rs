@@ -23,8 +23,8 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 
 /// A crash before the swap leaves the document unchanged, and a crash after it leaves the same content.
 #[test]
-fn a_document_is_whole_on_either_side_of_its_compaction() {
-    let name = "documents::a_document_is_whole_on_either_side_of_its_compaction";
+fn a_document_survives_a_crash_before_or_after_its_compaction_swap() {
+    let name = "documents::a_document_survives_a_crash_before_or_after_its_compaction_swap";
     with_faults(name, on_images(), &[], async |site| {
         let client = site.cluster().client_with_room("author", ROOM).await?;
         for (round, point) in ["compaction-swap", "compaction-swapped"].into_iter().enumerate() {

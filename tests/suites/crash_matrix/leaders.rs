@@ -16,8 +16,8 @@ use super::{ROOM, VICTIM, plain, stopped_leading};
 
 /// The leader dies after a send is committed and applied, but before the sender gets the reply.
 #[test]
-fn who_sends_again_finds_the_kept_outcome() {
-    with_faults("leaders::who_sends_again_finds_the_kept_outcome", plain(), &[], async |site| {
+fn a_send_retried_after_a_leader_crash_is_applied_once() {
+    with_faults("leaders::a_send_retried_after_a_leader_crash_is_applied_once", plain(), &[], async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let sending = stopped_leading(site, receipts, "applied:40").await?;
         site.kill_host(VICTIM)?;
@@ -28,9 +28,9 @@ fn who_sends_again_finds_the_kept_outcome() {
 }
 
 #[test]
-fn a_delivery_that_died_with_its_leader_comes_again() {
+fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
     const LEASE_SECONDS: i64 = 2;
-    with_faults("leaders::a_delivery_that_died_with_its_leader_comes_again", plain(), &[], async |site| {
+    with_faults("leaders::a_delivery_lost_in_a_leader_crash_is_redelivered", plain(), &[], async |site| {
         let client = site.cluster().client_with_room("consumer", ROOM).await?;
         let queue = format!("rooms/{ROOM}/queues/leased");
         site.restart_armed(VICTIM, "lease-committed")?;

@@ -9,8 +9,8 @@ use super::{ALL, ROOM, SHORT_LOG, VICTIM, on_images, stopped_following, stopped_
 
 /// The entry was never acknowledged. The sender retries, and the item is stored once.
 #[test]
-fn an_entry_that_was_not_synced_may_vanish() {
-    with_faults("log::an_entry_that_was_not_synced_may_vanish", on_images(), &[], async |site| {
+fn power_cut_before_log_sync_loses_no_acknowledged_write() {
+    with_faults("log::power_cut_before_log_sync_loses_no_acknowledged_write", on_images(), &[], async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let sending = stopped_leading(site, receipts, "log-written:40").await?;
         site.cut_power(&[VICTIM])?;
@@ -23,8 +23,8 @@ fn an_entry_that_was_not_synced_may_vanish() {
 
 /// With the third host down, the leader can commit only with the restarted host's log.
 #[test]
-fn an_entry_that_was_synced_counts_after_the_restart() {
-    with_faults("log::an_entry_that_was_synced_counts_after_the_restart", on_images(), &[], async |site| {
+fn a_synced_entry_survives_a_follower_power_cut() {
+    with_faults("log::a_synced_entry_survives_a_follower_power_cut", on_images(), &[], async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let sending = stopped_following(site, receipts, "log-synced:40").await?;
         let leader = site.cluster().leader_of(ROOM).await?;
@@ -40,8 +40,8 @@ fn an_entry_that_was_synced_counts_after_the_restart() {
 
 /// The candidate never received the vote, so the host may vote for another candidate.
 #[test]
-fn a_vote_that_was_not_synced_was_never_given() {
-    with_faults("log::a_vote_that_was_not_synced_was_never_given", on_images(), &[], async |site| {
+fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
+    with_faults("log::power_cut_before_vote_sync_loses_no_acknowledged_write", on_images(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         site.make_leader(ALL[1], ROOM).await?;
         receipts.send(10).await?;
@@ -60,8 +60,8 @@ fn a_vote_that_was_not_synced_was_never_given() {
 }
 
 #[test]
-fn what_was_applied_and_not_synced_is_applied_again() {
-    with_faults("log::what_was_applied_and_not_synced_is_applied_again", on_images(), &[], async |site| {
+fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
+    with_faults("log::unsynced_applied_entries_are_reapplied_after_a_power_cut", on_images(), &[], async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let sending = stopped_leading(site, receipts, "applied:40").await?;
         lose_power_and_go_on(site)?;
@@ -72,8 +72,8 @@ fn what_was_applied_and_not_synced_is_applied_again() {
 
 /// The effects of purged entries reach the store before the purge does, whichever writes survive the crash.
 #[test]
-fn a_purge_never_outlives_the_state_it_follows() {
-    with_faults("log::a_purge_never_outlives_the_state_it_follows", on_images(), &SHORT_LOG, async |site| {
+fn power_cut_during_log_purge_loses_no_applied_state() {
+    with_faults("log::power_cut_during_log_purge_loses_no_applied_state", on_images(), &SHORT_LOG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let sending = stopped_leading(site, receipts, "purge-queued").await?;
         lose_power_and_go_on(site)?;

@@ -5,22 +5,22 @@
 //!
 //! | crash | test |
 //! |---|---|
-//! | after log write, before sync | [`log::an_entry_that_was_not_synced_may_vanish`] |
-//! | after sync, before callback | [`log::an_entry_that_was_synced_counts_after_the_restart`] |
-//! | vote written, not synced | [`log::a_vote_that_was_not_synced_was_never_given`] |
-//! | applied, state not synced | [`log::what_was_applied_and_not_synced_is_applied_again`] |
-//! | after a purge is queued | [`log::a_purge_never_outlives_the_state_it_follows`] |
-//! | during snapshot receive | [`snapshots::a_snapshot_that_was_not_received_whole_leaves_nothing`] |
-//! | during ingest | [`snapshots::a_snapshot_replaces_the_state_wholly_or_not_at_all`] |
-//! | after ingest, before openraft purges | [`snapshots::a_snapshot_counts_once_it_replaced_the_state`] |
+//! | after log write, before sync | [`log::power_cut_before_log_sync_loses_no_acknowledged_write`] |
+//! | after sync, before callback | [`log::a_synced_entry_survives_a_follower_power_cut`] |
+//! | vote written, not synced | [`log::power_cut_before_vote_sync_loses_no_acknowledged_write`] |
+//! | applied, state not synced | [`log::unsynced_applied_entries_are_reapplied_after_a_power_cut`] |
+//! | after a purge is queued | [`log::power_cut_during_log_purge_loses_no_applied_state`] |
+//! | during snapshot receive | [`snapshots::a_partly_received_snapshot_is_deleted_after_a_crash`] |
+//! | during ingest | [`snapshots::snapshot_install_is_atomic_under_a_power_cut`] |
+//! | after ingest, before openraft purges | [`snapshots::power_cut_right_after_snapshot_install_loses_nothing`] |
 //! | during destroy | none: no code destroys a shard's replica yet |
-//! | document compaction swap | [`documents::a_document_is_whole_on_either_side_of_its_compaction`] |
-//! | end of the log torn | [`damage::a_torn_end_of_the_log_is_what_a_crash_leaves`] |
+//! | document compaction swap | [`documents::a_document_survives_a_crash_before_or_after_its_compaction_swap`] |
+//! | end of the log torn | [`damage::a_torn_log_tail_is_not_treated_as_corruption`] |
 //! | middle of the log corrupt | [`damage::a_host_whose_log_is_corrupt_is_rebuilt`] |
-//! | store marked as damaged, new store not yet created | [`damage::a_condemned_store_stays_condemned`] |
-//! | leader dies after commit, before reply | [`leaders::who_sends_again_finds_the_kept_outcome`] |
-//! | leader dies after queue lease commit, before delivery | [`leaders::a_delivery_that_died_with_its_leader_comes_again`] |
-//! | one host's clock jumps two hours | `a_clock_that_jumps_moves_no_lease` in the `faults` suite, where each host has its own clock |
+//! | store marked as damaged, new store not yet created | [`damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash`] |
+//! | leader dies after commit, before reply | [`leaders::a_send_retried_after_a_leader_crash_is_applied_once`] |
+//! | leader dies after queue lease commit, before delivery | [`leaders::a_delivery_lost_in_a_leader_crash_is_redelivered`] |
+//! | one host's clock jumps two hours | `a_wall_clock_jump_does_not_change_lease_expiry` in the `faults` suite, where each host has its own clock |
 //! | leader restarted inside the election timeout | `a_restarted_leader_never_leads_its_old_term` in the `mutation_targets` suite |
 //! | deposed leader cut off from its peers | [`leaders::a_deposed_leader_ends_its_streams_itself`] |
 

@@ -51,8 +51,8 @@ fn staged(site: &Site) -> Result<usize> {
 }
 
 #[test]
-fn a_snapshot_that_was_not_received_whole_leaves_nothing() {
-    let name = "snapshots::a_snapshot_that_was_not_received_whole_leaves_nothing";
+fn a_partly_received_snapshot_is_deleted_after_a_crash() {
+    let name = "snapshots::a_partly_received_snapshot_is_deleted_after_a_crash";
     with_faults(name, on_images(), &SHORT_LOG, async |site| {
         let receipts = stopped_at(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
         // Kill without a power cut, so that the staged files stay on the disk.
@@ -63,8 +63,8 @@ fn a_snapshot_that_was_not_received_whole_leaves_nothing() {
 }
 
 #[test]
-fn a_snapshot_replaces_the_state_wholly_or_not_at_all() {
-    let name = "snapshots::a_snapshot_replaces_the_state_wholly_or_not_at_all";
+fn snapshot_install_is_atomic_under_a_power_cut() {
+    let name = "snapshots::snapshot_install_is_atomic_under_a_power_cut";
     with_faults(name, on_images(), &SHORT_LOG, async |site| {
         let receipts = stopped_at(site, "snapshot-installing").await?;
         site.cut_power(&[VICTIM])?;
@@ -73,8 +73,8 @@ fn a_snapshot_replaces_the_state_wholly_or_not_at_all() {
 }
 
 #[test]
-fn a_snapshot_counts_once_it_replaced_the_state() {
-    let name = "snapshots::a_snapshot_counts_once_it_replaced_the_state";
+fn power_cut_right_after_snapshot_install_loses_nothing() {
+    let name = "snapshots::power_cut_right_after_snapshot_install_loses_nothing";
     with_faults(name, on_images(), &SHORT_LOG, async |site| {
         let receipts = stopped_at(site, "snapshot-installed").await?;
         site.cut_power(&[VICTIM])?;

@@ -68,18 +68,18 @@ async fn all_converge(scene: &Scene, protocol: Protocol) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn y_websocket_editors_and_a_program_converge() {
-    play("y_websocket_editors_and_a_program_converge", async |scene| all_converge(scene, YWebsocket).await).await;
+async fn y_websocket_editors_and_a_grpc_client_converge() {
+    play("y_websocket_editors_and_a_grpc_client_converge", async |scene| all_converge(scene, YWebsocket).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hocuspocus_editors_and_a_program_converge() {
-    play("hocuspocus_editors_and_a_program_converge", async |scene| all_converge(scene, Hocuspocus).await).await;
+async fn hocuspocus_editors_and_a_grpc_client_converge() {
+    play("hocuspocus_editors_and_a_grpc_client_converge", async |scene| all_converge(scene, Hocuspocus).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_hocuspocus_counts_as_synced_is_durable() {
-    play("what_hocuspocus_counts_as_synced_is_durable", async |scene| {
+async fn edits_that_hocuspocus_reports_as_synced_are_durable() {
+    play("edits_that_hocuspocus_reports_as_synced_are_durable", async |scene| {
         let mut editor = scene.editor(Hocuspocus, "notes/synced").await?;
         let mut typed = String::new();
         for word in words("w", 20) {
@@ -96,8 +96,8 @@ async fn what_hocuspocus_counts_as_synced_is_durable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stateless_messages_reach_the_others_of_their_document() {
-    play("stateless_messages_reach_the_others_of_their_document", async |scene| {
+async fn stateless_messages_reach_only_other_editors_of_the_document() {
+    play("stateless_messages_reach_only_other_editors_of_the_document", async |scene| {
         let [here, there] = ["notes/here", "notes/there"];
         let mut one = scene.editor(Hocuspocus, here).await?;
         let mut two = scene.editor(Hocuspocus, here).await?;

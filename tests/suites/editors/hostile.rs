@@ -30,8 +30,8 @@ async fn is_denied(protocol: Protocol, editor: &mut Editor) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_no_update_is_denied_and_editing_goes_on() {
-    play("what_is_no_update_is_denied_and_editing_goes_on", async |scene| {
+async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
+    play("an_invalid_or_oversized_update_is_denied_and_editing_continues", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/denied-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;
@@ -63,8 +63,8 @@ async fn what_is_no_update_is_denied_and_editing_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_document_is_read_and_deleted_from() {
-    play("a_full_document_is_read_and_deleted_from", async |scene| {
+async fn a_document_at_its_size_limit_allows_reads_and_deletions() {
+    play("a_document_at_its_size_limit_allows_reads_and_deletions", async |scene| {
         let document = "notes/full";
         let mut writer = scene.editor(YWebsocket, document).await?;
         writer.append("text").await?;
@@ -88,8 +88,8 @@ async fn a_full_document_is_read_and_deleted_from() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_editor_that_never_reads_holds_nobody_up() {
-    play("an_editor_that_never_reads_holds_nobody_up", async |scene| {
+async fn an_editor_that_never_reads_does_not_block_others() {
+    play("an_editor_that_never_reads_does_not_block_others", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/unread-{}", protocol.name());
             let mut lazy = scene.editor(protocol, &document).await?;
@@ -109,8 +109,8 @@ async fn an_editor_that_never_reads_holds_nobody_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_awareness_ends_with_its_newest() {
-    play("a_flood_of_awareness_ends_with_its_newest", async |scene| {
+async fn after_an_awareness_flood_other_editors_see_the_newest_state() {
+    play("after_an_awareness_flood_other_editors_see_the_newest_state", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/flood-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;

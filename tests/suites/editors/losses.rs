@@ -59,8 +59,8 @@ async fn all_hold(editors: &mut [Editor], words: &[String]) -> Result<Vec<State>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_typed_is_lost_with_the_leader_or_the_gateway() {
-    play("nothing_typed_is_lost_with_the_leader_or_the_gateway", async |scene| {
+async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
+    play("no_edit_is_lost_when_the_leader_or_gateway_is_killed", async |scene| {
         let document = "notes/through";
         let mut editors = Vec::new();
         for protocol in scene.protocols() {
@@ -101,8 +101,8 @@ async fn nothing_typed_is_lost_with_the_leader_or_the_gateway() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_typed_offline_arrives() {
-    play("what_is_typed_offline_arrives", async |scene| {
+async fn offline_edits_sync_after_reconnecting() {
+    play("offline_edits_sync_after_reconnecting", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/offline-{}", protocol.name());
             let mut away = scene.editor(protocol, &document).await?;
@@ -139,8 +139,8 @@ fn pasted() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_mebibytes_pasted_offline_arrive() {
-    play("three_mebibytes_pasted_offline_arrive", async |scene| {
+async fn a_3_mib_offline_paste_syncs_after_reconnecting() {
+    play("a_3_mib_offline_paste_syncs_after_reconnecting", async |scene| {
         let pasted = pasted();
         for protocol in Protocol::ALL {
             let document = format!("notes/pasted-{}", protocol.name());

@@ -33,8 +33,8 @@ async fn refusal(protocol: Protocol, code: u16, editor: &mut Editor) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refusals_say_why() {
-    play("refusals_say_why", async |scene| {
+async fn a_refused_editor_gets_an_error_code_and_reason() {
+    play("a_refused_editor_gets_an_error_code_and_reason", async |scene| {
         let long_ago = Timestamp(now()?.0 - 2 * HOUR.as_millis() as u64);
         let expired = minted(&scene.key, Rights::admin(), long_ago)?;
         let forged_by = TokenKey { secret: [7; 32].into(), ..scene.key.clone() };
@@ -78,8 +78,8 @@ async fn refusals_say_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_may_only_read_changes_nothing() {
-    play("who_may_only_read_changes_nothing", async |scene| {
+async fn a_read_only_editor_cannot_change_the_document() {
+    play("a_read_only_editor_cannot_change_the_document", async |scene| {
         let reading = minted(&scene.key, one_path("notes/*", true), now()?)?;
         for protocol in Protocol::ALL {
             let document = format!("notes/read-{}", protocol.name());
@@ -111,8 +111,8 @@ async fn who_may_only_read_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_document_is_closed() {
-    play("a_deleted_document_is_closed", async |scene| {
+async fn deleting_a_document_closes_it_in_its_editors() {
+    play("deleting_a_document_closes_it_in_its_editors", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/deleted-{}", protocol.name());
             let mut editor = scene.editor(protocol, &document).await?;
@@ -141,8 +141,8 @@ enum Meanwhile {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_document_that_left_its_path_does_not_come_back_with_an_offline_editor() {
-    play("a_document_that_left_its_path_does_not_come_back_with_an_offline_editor", async |scene| {
+async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
+    play("an_offline_editor_does_not_recreate_a_deleted_or_renamed_document", async |scene| {
         eventually("the feature level that remembers documents", || async {
             let table = scene.cluster.lock().await.table().await?;
             ensure!(table.feature_level == FeatureLevel::LATEST, "not yet");

@@ -113,16 +113,16 @@ async fn stay_in_quiet_rooms(scene: &Scene) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_release_edits_reconnects_and_stays_in_a_quiet_room() {
-    play("every_release_edits_reconnects_and_stays_in_a_quiet_room", async |scene| {
+async fn every_provider_release_edits_reconnects_and_survives_idling() {
+    play("every_provider_release_edits_reconnects_and_survives_idling", async |scene| {
         try_join(edit_together(scene), stay_in_quiet_rooms(scene)).await.map(drop)
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_release_comes_back_with_a_new_token() {
-    play("every_release_comes_back_with_a_new_token", async |scene| {
+async fn every_provider_release_reconnects_with_a_renewed_token() {
+    play("every_provider_release_reconnects_with_a_renewed_token", async |scene| {
         let ends_soon = Timestamp(now()?.0 - (HOUR - SHORT).as_millis() as u64);
         let ending = &minted(&scene.key, Rights::admin(), ends_soon)?;
         let returning = Release::ALL.into_iter().enumerate().map(|(number, release)| async move {
@@ -168,8 +168,8 @@ async fn a_refused_editor_does_not_reconnect_in_a_storm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_person_with_too_large_a_picture_is_seen_without_it() {
-    play("a_person_with_too_large_a_picture_is_seen_without_it", async |scene| {
+async fn an_oversized_picture_is_removed_from_the_awareness_state() {
+    play("an_oversized_picture_is_removed_from_the_awareness_state", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/poster-{}", protocol.name());
             let mut ada = scene.editor(protocol, &document).await?;

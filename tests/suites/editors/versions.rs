@@ -8,8 +8,8 @@ use conclave_tests::node::Protocol::{Hocuspocus, YWebsocket};
 use crate::scene::{name_of, play};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restored_document_is_edited_and_undone_as_before() {
-    play("a_restored_document_is_edited_and_undone_as_before", async |scene| {
+async fn editing_and_undo_still_work_after_a_version_is_restored() {
+    play("editing_and_undo_still_work_after_a_version_is_restored", async |scene| {
         let (document, name) = ("notes/restored", name_of("notes/restored"));
         let mut ada = scene.editor(YWebsocket, document).await?;
         let mut bob = scene.editor(Hocuspocus, document).await?;

@@ -24,8 +24,8 @@ const DAY: i64 = 86_400;
 const WAIT: Duration = Duration::from_secs(20);
 
 #[test]
-fn a_clock_that_jumps_moves_no_lease() {
-    play("clocks::a_clock_that_jumps_moves_no_lease", LAYOUT, async |scene| {
+fn a_wall_clock_jump_does_not_change_lease_expiry() {
+    play("clocks::a_wall_clock_jump_does_not_change_lease_expiry", LAYOUT, async |scene| {
         let client = scene.site.cluster().client_with_room("consumer", "timed").await?;
         scene.evidence.require("a host lived in another time", 2);
         for seconds in [TWO_HOURS, -TWO_HOURS] {

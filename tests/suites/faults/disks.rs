@@ -29,8 +29,8 @@ const STUFFING: usize = 200 << 10;
 const WATCHED_FOR: Duration = Duration::from_secs(3);
 
 #[test]
-fn a_host_whose_disk_fails_ends_and_acknowledges_nothing() {
-    play("disks::a_host_whose_disk_fails_ends_and_acknowledges_nothing", LAYOUT, async |scene| {
+fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
+    play("disks::a_host_whose_disk_fails_exits_and_acknowledges_nothing", LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 3);
         let (_, leader) = scene.victim().await?;
         let before = store(scene.site.data(leader))?;
@@ -56,8 +56,8 @@ fn a_host_whose_disk_fails_ends_and_acknowledges_nothing() {
 }
 
 #[test]
-fn a_host_whose_disk_is_full_ends_and_comes_back_when_there_is_room() {
-    play("disks::a_host_whose_disk_is_full_ends_and_comes_back_when_there_is_room", LAYOUT, async |scene| {
+fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
+    play("disks::a_host_with_a_full_disk_exits_and_recovers_once_space_is_free", LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 1);
         let client = scene.site.cluster().client_with_room("stuffer", "stuffing").await?;
         let (_, leader) = scene.victim().await?;

@@ -20,8 +20,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const DROPPED: &str = "packets dropped";
 
 #[test]
-fn without_the_leaders_host_the_others_go_on() {
-    play("partitions::without_the_leaders_host_the_others_go_on", LAYOUT, async |scene| {
+fn writes_continue_when_the_leader_is_isolated() {
+    play("partitions::writes_continue_when_the_leader_is_isolated", LAYOUT, async |scene| {
         let (room, leader) = scene.victim().await?;
         let began = Instant::now();
         scene.site.network()?.isolate(leader)?;
@@ -32,8 +32,8 @@ fn without_the_leaders_host_the_others_go_on() {
 }
 
 #[test]
-fn a_leader_that_clients_still_reach_serves_nothing_stale() {
-    play("partitions::a_leader_that_clients_still_reach_serves_nothing_stale", LAYOUT, async |scene| {
+fn a_leader_cut_off_from_its_peers_serves_no_stale_reads() {
+    play("partitions::a_leader_cut_off_from_its_peers_serves_no_stale_reads", LAYOUT, async |scene| {
         scene.evidence.require("question to the deposed leader", 10);
         let (room, leader) = scene.victim().await?;
         let direct = Direct::connect(scene.site.cluster(), leader).await?;
@@ -55,8 +55,8 @@ fn a_leader_that_clients_still_reach_serves_nothing_stale() {
 }
 
 #[test]
-fn a_leader_that_hears_nothing_or_is_not_heard_is_replaced() {
-    play("partitions::a_leader_that_hears_nothing_or_is_not_heard_is_replaced", LAYOUT, async |scene| {
+fn a_leader_behind_a_one_way_partition_is_replaced() {
+    play("partitions::a_leader_behind_a_one_way_partition_is_replaced", LAYOUT, async |scene| {
         for is_heard in [false, true] {
             let (_, leader) = scene.victim().await?;
             let began = Instant::now();

@@ -107,8 +107,8 @@ async fn leave_picture(browser: &mut Browser) -> Result<()> {
 }
 
 #[tokio::test]
-async fn what_one_window_of_dev_writes_the_other_shows() -> Result<()> {
-    let Some(kit) = kit("what_one_window_of_dev_writes_the_other_shows") else { return Ok(()) };
+async fn edits_in_one_browser_window_appear_in_the_other() -> Result<()> {
+    let Some(kit) = kit("edits_in_one_browser_window_appear_in_the_other") else { return Ok(()) };
     let test = async {
         let dev = Dev::start().await?;
         let mut pair = Pair::open(&kit, &dev.link).await?;
@@ -175,8 +175,8 @@ async fn keep_a_given_name(browser: &mut Browser, link: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_typed_in_the_page_is_lost_with_the_leader() {
-    let Some(kit) = kit("nothing_typed_in_the_page_is_lost_with_the_leader") else { return };
+async fn the_page_loses_no_edits_when_the_leader_is_killed() {
+    let Some(kit) = kit("the_page_loses_no_edits_when_the_leader_is_killed") else { return };
     with_cluster(|cluster| async move {
         let test = type_through_the_loss_of_a_leader(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
@@ -218,8 +218,8 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
 }
 
 #[tokio::test]
-async fn without_a_token_that_is_good_the_page_asks_for_one() -> Result<()> {
-    let Some(kit) = kit("without_a_token_that_is_good_the_page_asks_for_one") else { return Ok(()) };
+async fn the_page_asks_for_a_token_if_it_is_missing_or_invalid() -> Result<()> {
+    let Some(kit) = kit("the_page_asks_for_a_token_if_it_is_missing_or_invalid") else { return Ok(()) };
     let test = async {
         let dev = Dev::start().await?;
         let mut browser = kit.start()?;

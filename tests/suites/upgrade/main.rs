@@ -43,8 +43,8 @@ fn a_cluster_is_upgraded_host_by_host_under_load() {
 }
 
 #[test]
-fn a_thread_that_the_release_could_not_read_opens_and_is_repaired() {
-    on_released("a_thread_that_the_release_could_not_read_opens_and_is_repaired", read_deep_thread);
+fn a_document_too_deep_for_the_old_release_opens_after_upgrade() {
+    on_released("a_document_too_deep_for_the_old_release_opens_after_upgrade", read_deep_thread);
 }
 
 #[test]

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_ratio_to_synced_streams_has_a_gate() {
+    fn only_the_ratio_to_nats_with_fsync_has_a_target() {
         let peers = [turns(System::Nats(Fsync::AsItComes), 200), turns(System::Nats(Fsync::Always), 50)];
         let rows = rows(&turns(System::Ours, 100), &peers);
         assert_eq!(rows.len(), BATCHES.len() * (2 + 3));

@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_is_an_update_and_is_counted() {
+    fn generated_typing_updates_are_valid_and_counted() {
         let (mut replica, mut held) = (Replica::new(YjsClient(99)), Held::default());
         for index in 0..1_000 {
             let update = typed(index);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn updates_that_are_merged_count_as_before() {
+    fn merged_updates_give_the_same_counts_as_separate_updates() {
         let (mut replica, mut apart) = (Replica::new(YjsClient(7)), Held::default());
         let edits = [("hello world", 0, 0), ("", 3, 4), ("grüße 👋", 2, 1), ("", 0, 2)];
         for (text, at, delete) in edits {

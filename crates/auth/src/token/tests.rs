@@ -63,7 +63,7 @@ fn changed(key: &str, value: Value) -> Value {
 }
 
 #[test]
-fn a_minted_token_says_what_was_asked_for() {
+fn minted_token_has_the_requested_claims() {
     for spec in [
         spec(),
         TokenSpec { rooms: OpenRooms::All, rights: Rights::admin(), ..spec() },
@@ -100,20 +100,20 @@ fn a_token_of_another_library_is_read() {
 }
 
 #[test]
-fn a_token_without_grants_opens_nothing() {
+fn token_without_grants_has_no_rights() {
     let claims = verify(&hs256(&plain_claims()), &keys(), NOW).expect("a valid token");
     assert_eq!((claims.rooms, claims.rights, claims.role), (OpenRooms::All, Rights::default(), Role::User));
 }
 
 #[test]
-fn a_token_ends_at_its_exp() {
+fn token_expires_at_its_exp_claim() {
     let token = mint(&key("first", "acme", 1), &spec(), NOW);
     assert!(verify(&token, &keys(), NOW.plus_ms(3_599_999)).is_ok());
     assert_eq!(verify(&token, &keys(), NOW.plus_ms(3_600_000)), Err(TokenError::Expired));
 }
 
 #[test]
-fn an_end_is_required_and_a_beginning_respected() {
+fn exp_claim_is_required_and_nbf_claim_is_enforced() {
     let mut endless = plain_claims();
     endless.as_object_mut().expect("an object").remove("exp");
     assert_eq!(verify(&hs256(&endless), &keys(), NOW), Err(TokenError::Invalid));
@@ -161,7 +161,7 @@ impl KeyLookup for NamedCluster {
 }
 
 #[test]
-fn a_token_for_another_audience_is_refused_where_the_cluster_has_a_name() {
+fn wrong_audience_is_rejected_if_an_audience_is_configured() {
     let verified = |audience: Value| verify(&hs256(&changed("aud", audience)), &NamedCluster, NOW);
     for ours in [json!("conclave"), json!(["other", "conclave"])] {
         assert!(verified(ours).is_ok());
@@ -174,7 +174,7 @@ fn a_token_for_another_audience_is_refused_where_the_cluster_has_a_name() {
 }
 
 #[test]
-fn an_empty_token_is_missing() {
+fn empty_token_is_reported_as_missing() {
     assert_eq!(verify("", &keys(), NOW), Err(TokenError::Missing));
 }
 
@@ -201,7 +201,7 @@ fn parts(token: &str) -> [String; 3] {
 }
 
 #[test]
-fn another_projects_key_does_not_sign_for_this_one() {
+fn token_signed_with_another_projects_key_is_rejected() {
     let other = Header { kid: Some("other".into()), ..Header::new(Algorithm::HS256) };
     let mut claims = plain_claims();
     claims.as_object_mut().expect("an object").remove("kid");
@@ -222,7 +222,7 @@ fn a_critical_header_is_refused() {
 }
 
 #[test]
-fn grants_that_cannot_be_are_refused() {
+fn duplicate_or_malformed_grants_are_rejected() {
     let room = json!({"name": "room", "scope": "lab"});
     let api = json!({"name": "api", "scope": {}});
     let role = json!({"name": "role", "scope": "tool"});

@@ -78,21 +78,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_survive_their_text_form() {
+    fn addresses_round_trip_through_text() {
         for text in ["127.0.0.1:7100", "host-0.hosts.svc:1", "[::1]:0", "localhost:65535"] {
             assert_eq!(text.parse::<Address>().map(|address| address.to_string()), Ok(text.to_owned()));
         }
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_addresses_are_rejected() {
         for text in ["", "7100", ":7100", "a", "a:", "a:b", "a:65536", "::1:7100", "http://a:1", "[a]:1", "a b:1"] {
             assert_eq!(text.parse::<Address>(), Err(NotAnAddress), "{text}");
         }
     }
 
     #[test]
-    fn loopback_is_told_from_the_rest() {
+    fn is_loopback_is_true_only_for_loopback_addresses() {
         for (text, loopback) in [
             ("127.0.0.1:1", true),
             ("127.9.9.9:1", true),

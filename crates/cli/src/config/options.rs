@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_option_is_the_one_that_was_meant() {
+    fn misspelt_option_suggests_the_intended_one() {
         for (section, given, meant) in [
             (Section::Host, "listne", "host.listen"),
             (Section::Host, "shards", "cluster.shards"),

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_hold_different_addresses_that_can_be_reached() {
+    fn address_lists_reject_duplicates_port_0_and_bad_lengths() {
         assert_eq!(addresses("a:1, b:2").map(|list| list.len()), Ok(2));
         assert!(addresses("").is_err());
         assert!(addresses("a:1,a:1").unwrap_err().contains("twice"));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn timings_stay_in_their_range() {
+    fn timings_out_of_range_are_rejected() {
         assert_eq!(timing("200"), Ok(Duration::from_millis(200)));
         for bad in ["9", "60001", "2s", ""] {
             assert_eq!(timing(bad), Err("milliseconds from 10 to 60000".to_owned()), "{bad}");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_are_made_within_a_day_or_never() {
+    fn version_interval_is_at_most_a_day_and_0_disables_it() {
         assert_eq!(version_interval("600"), Ok(Some(Duration::from_secs(600))));
         assert_eq!(version_interval("0"), Ok(None));
         for bad in ["86401", "-1", "10m", ""] {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_of_the_log_stay_in_their_range() {
+    fn log_bounds_out_of_range_are_rejected() {
         assert_eq!((compact_after("100"), keep_log("10")), (Ok(100), Ok(10)));
         assert_eq!(compact_after("99"), Err("log entries from 100 to 10000000".to_owned()));
         assert_eq!(keep_log("9"), Err("log entries from 10 to 10000000".to_owned()));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn log_filters_are_read_before_the_start() {
+    fn invalid_log_filters_are_rejected() {
         assert!(log_filter("info,conclave_raft=debug").is_ok());
         assert!(log_filter("conclave_raft=loud").is_err());
         assert!(log_filter("").is_err());

@@ -45,7 +45,7 @@ fn address(text: &str) -> Address {
 }
 
 #[test]
-fn a_token_is_all_a_host_needs() {
+fn host_config_with_only_a_token_uses_the_defaults() {
     let config = load_host(&HostFlags::default(), &variables(&HOST)).unwrap();
     assert_eq!(config.listen, Address::loopback(7100));
     assert_eq!(config.bootstrap, Bootstrap::Known);
@@ -95,7 +95,7 @@ fn an_unknown_variable_is_refused_with_the_nearest_name() {
 }
 
 #[test]
-fn variables_of_other_programs_and_service_links_are_left_alone() {
+fn unrelated_and_kubernetes_service_variables_are_ignored() {
     let environment = [
         ("CONCLAVE_ADDRESS", "http://127.0.0.1:7080"),
         ("CONCLAVE_HOST_SERVICE_HOST", "10.0.0.1"),
@@ -108,7 +108,7 @@ fn variables_of_other_programs_and_service_links_are_left_alone() {
 }
 
 #[test]
-fn a_bad_value_is_refused_with_field_value_place_and_range() {
+fn invalid_value_error_names_field_value_source_and_range() {
     assert_eq!(
         host_error("[cluster]\nshards = 3\n", &[], HostFlags::default()),
         "cluster.shards is \"3\", set in conclave.toml line 2, but must be a power of two from 1 to 4096"
@@ -139,7 +139,7 @@ fn a_file_that_is_not_toml_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_secret_is_never_repeated() {
+fn cluster_token_is_hidden_in_errors_and_debug_output() {
     let error = load_host(&HostFlags::default(), &variables(&[("CONCLAVE_CLUSTER_TOKEN", "short")])).unwrap_err();
     assert!(!error.to_string().contains("short"), "{error}");
     let config = load_host(&HostFlags::default(), &variables(&HOST)).unwrap();
@@ -147,7 +147,7 @@ fn a_secret_is_never_repeated() {
 }
 
 #[test]
-fn the_token_comes_from_one_place() {
+fn exactly_one_of_token_and_token_file_is_required() {
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "token", "from-a-file-of-its-own\n").display().to_string();
     let from_file = variables(&[("CONCLAVE_CLUSTER_TOKEN_FILE", &path)]);
@@ -158,7 +158,7 @@ fn the_token_comes_from_one_place() {
 }
 
 #[test]
-fn listening_beyond_loopback_has_to_be_meant() {
+fn non_loopback_listen_address_requires_insecure() {
     let open = [("CONCLAVE_HOST_LISTEN", "10.0.0.1:7100")];
     assert!(host_error("", &open, HostFlags::default()).contains("set host.insecure"));
     let meant = [open[0], ("CONCLAVE_HOST_INSECURE", "true")];
@@ -169,7 +169,7 @@ fn listening_beyond_loopback_has_to_be_meant() {
 }
 
 #[test]
-fn a_host_that_listens_everywhere_says_where_it_is() {
+fn wildcard_listen_address_requires_advertise() {
     let everywhere = [("CONCLAVE_HOST_LISTEN", "0.0.0.0:7100"), ("CONCLAVE_HOST_INSECURE", "true")];
     assert!(host_error("", &everywhere, HostFlags::default()).starts_with("host.advertise is not set"));
     let told = [everywhere[0], everywhere[1], ("CONCLAVE_HOST_ADVERTISE", "10.0.0.1:7100")];
@@ -177,7 +177,7 @@ fn a_host_that_listens_everywhere_says_where_it_is() {
 }
 
 #[test]
-fn a_founder_stands_in_its_own_list() {
+fn founding_host_must_be_listed_in_initial_hosts() {
     let founders = "[cluster]\ninitial_hosts = [\"127.0.0.1:7100\", \"127.0.0.1:7101\"]\n";
     let config = host(founders, &[], HostFlags::default()).unwrap();
     assert_eq!(
@@ -193,7 +193,7 @@ fn a_founder_stands_in_its_own_list() {
 }
 
 #[test]
-fn timings_have_to_fit_together() {
+fn inconsistent_raft_timings_are_rejected() {
     for timings in ["heartbeat_ms = 400\n", "election_max_ms = 600\n", "election_min_ms = 1000\n"] {
         let error = host_error(&format!("[cluster]\n{timings}"), &[], HostFlags::default());
         assert!(error.contains("do not fit together"), "{error}");
@@ -201,7 +201,7 @@ fn timings_have_to_fit_together() {
 }
 
 #[test]
-fn a_gateway_needs_to_know_a_host() {
+fn gateway_config_requires_hosts() {
     let config = load_gateway(&GatewayFlags::default(), &variables(&GATEWAY)).unwrap();
     assert_eq!((config.listen, config.reflection, config.page), (Address::loopback(7080), false, false));
     let without = variables(&GATEWAY[..1]);
@@ -212,7 +212,7 @@ fn a_gateway_needs_to_know_a_host() {
 }
 
 #[test]
-fn a_gateway_reads_the_audience_of_tokens_only_when_it_is_given_one() {
+fn token_audience_is_optional_and_must_not_be_empty() {
     let audience = |environment: &[(&str, &str)]| {
         let environment = [variables(&GATEWAY), variables(environment)].concat();
         load_gateway(&GatewayFlags::default(), &environment).map(|config| config.token_audience)
@@ -231,7 +231,7 @@ fn dev_flags() -> crate::flags::DevFlags {
 }
 
 #[test]
-fn a_development_cluster_needs_nothing() {
+fn dev_config_without_flags_uses_the_defaults() {
     let config = load_dev(&dev_flags()).unwrap();
     assert_eq!((config.hosts, config.shards), (3, 16));
     assert_eq!(config.listen, Address::loopback(7080));
@@ -239,7 +239,7 @@ fn a_development_cluster_needs_nothing() {
 }
 
 #[test]
-fn a_development_cluster_has_one_host_or_three_and_stays_on_this_machine() {
+fn dev_config_requires_one_or_three_hosts_and_a_loopback_address() {
     for (hosts, valid) in [("1", true), ("3", true), ("0", false), ("2", false), ("4", false)] {
         assert_eq!(
             load_dev(&crate::flags::DevFlags { hosts: hosts.to_owned(), ..dev_flags() }).is_ok(),
@@ -254,7 +254,7 @@ fn a_development_cluster_has_one_host_or_three_and_stays_on_this_machine() {
 }
 
 #[test]
-fn the_sample_configures_both_roles_once_its_comments_are_taken_away() {
+fn uncommented_sample_is_valid_for_host_and_gateway() {
     let sample = sample();
     let values = sample.lines().map(|line| match line.strip_prefix('#') {
         Some(option) if !option.is_empty() && !option.starts_with(' ') => option.to_owned(),

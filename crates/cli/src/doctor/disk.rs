@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_disk_and_one_that_is_none_are_told() {
+    fn slow_or_implausibly_fast_sync_is_reported() {
         let judged = |micros| judge_sync(&Ok(Duration::from_micros(micros))).verdict;
         let verdicts = [1, 40, 2_000, 50_000, 400_000].map(judged);
         let (ok, warning) = (Verdict::Ok, Verdict::Warning);
@@ -105,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_is_nearly_full_is_told() {
+    fn nearly_full_disk_is_reported() {
         let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| judge_space(&Ok(free)).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
     }
 
     #[test]
-    fn a_folder_is_measured_and_left_as_it_was() {
+    fn measuring_the_disk_leaves_the_folder_unchanged() {
         let folder = tempfile::tempdir().unwrap();
         let later = folder.path().join("a/b");
         assert_eq!(existing(&later), folder.path());

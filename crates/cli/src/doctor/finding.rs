@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_is_one_line_and_one_record() {
+    fn finding_renders_as_one_text_line_or_one_json_record() {
         let findings = [Finding::ok("port", "a:1 is free"), Finding::problem("clock", "is 2 s ahead", "set it")];
         let text = rendered(Output::Table, &findings).unwrap();
         assert_eq!(text, "ok       port   a:1 is free\nproblem  clock  is 2 s ahead: set it\n");

@@ -92,7 +92,7 @@ mod tests {
     const FOUNDERS: &str = "127.0.0.1:7100,127.0.0.1:7101";
 
     #[test]
-    fn a_new_folder_is_free_and_stays_as_it_was() {
+    fn missing_data_folder_passes_and_is_not_created() {
         let root = tempfile::tempdir().expect("a folder");
         let data = root.path().join("data");
         let (found, known) = look(&config(&data, TOKEN, Some(FOUNDERS)));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_something_else_is_told() {
+    fn data_folder_with_unrelated_files_is_reported() {
         let root = tempfile::tempdir().expect("a folder");
         fs::write(root.path().join("letters.txt"), "dear").expect("a file");
         let (found, _) = look(&config(root.path(), TOKEN, Some(FOUNDERS)));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_another_start_is_told_and_one_of_this_host_names_its_peers() {
+    fn matching_data_folder_gives_peers_and_mismatched_one_is_reported() {
         let root = tempfile::tempdir().expect("a folder");
         let hosts = FOUNDERS.split(',').map(str::to_owned).collect();
         let origin = Origin::founder(hosts, "127.0.0.1:7100").expect("a founder");

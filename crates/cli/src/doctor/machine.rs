@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_processor_without_an_instruction_is_named_with_it() {
+    fn missing_cpu_instructions_are_reported_by_name() {
         assert_eq!(judge_processor(&[]).verdict, Verdict::Ok);
         let found = judge_processor(&["SSE4.2", "PCLMULQDQ"]);
         assert_eq!(found.verdict, Verdict::Problem);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_has_what_it_is_given() {
+    fn container_limit_caps_the_reported_memory() {
         let system = "MemTotal:        8123456 kB\nMemFree:          123456 kB\nMemAvailable:    4000000 kB\n";
         let whole = Memory { total_bytes: 8_123_456 << 10, available_bytes: 4_000_000 << 10 };
         assert_eq!(read_memory(system, None), Some(whole));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn little_memory_and_memory_that_others_use_are_told() {
+    fn low_total_or_available_memory_gives_a_warning() {
         let judged = |total, available| {
             judge_memory(Memory { total_bytes: total * MIB, available_bytes: available * MIB }).verdict
         };
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_low_limit_of_open_files_is_told_with_the_one_to_set() {
+    fn low_open_file_limit_is_reported_with_the_recommended_value() {
         let verdicts = [Some(256), Some(1_024), Some(65_536), None].map(|limit| judge_open_files(limit).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok, Verdict::Ok]);
         assert!(judge_open_files(Some(1_024)).remedy.is_some_and(|remedy| remedy.contains("65536")));

@@ -197,14 +197,14 @@ mod tests {
     }
 
     #[test]
-    fn one_host_may_be_away_and_not_all_that_are_needed() {
+    fn unreachable_hosts_are_a_problem_only_if_one_is_needed_and_none_answers() {
         assert_eq!(verdicts(&[Ok(0), away()], Need::Somebody), [Verdict::Ok, Verdict::Warning]);
         assert_eq!(verdicts(&[away(), away()], Need::Nobody), [Verdict::Warning; 2]);
         assert_eq!(verdicts(&[away(), away()], Need::Somebody), [Verdict::Problem; 2]);
     }
 
     #[test]
-    fn another_token_another_version_and_a_gateway_are_problems() {
+    fn peer_with_wrong_token_version_or_role_is_a_problem() {
         let version = Silence::Refused("peer protocol versions differ: 2 here, 1 there".to_owned());
         let said = [Err(version), Err(Silence::Token), Err(Silence::NoHost)];
         assert_eq!(verdicts(&said, Need::Nobody), [Verdict::Problem; 3]);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_that_most_others_contradict_is_the_wrong_one() {
+    fn clock_far_from_the_median_is_reported() {
         let judged = |said: &[i64]| {
             let said: Vec<_> = said.iter().map(|ahead_ms| Ok(*ahead_ms)).collect();
             judge_clocks(&peers(&said)).map(|finding| (finding.verdict, finding.found))
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_nobody_has_is_unreachable() {
+    async fn closed_port_is_reported_as_unreachable() {
         let token = "the token of the tests".parse().expect("a token");
         let greeted = greet_all(&["127.0.0.1:1".to_owned()], &token).await;
         assert!(matches!(&greeted[0].ahead_ms, Err(Silence::Unreachable(_))), "{greeted:?}");

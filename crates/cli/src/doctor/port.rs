@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_is_free_or_taken_by_us_or_by_another() {
+    async fn port_check_distinguishes_free_own_foreign_and_unbindable() {
         let taken = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listen = Address::loopback(taken.local_addr().expect("an address").port());
         assert_eq!(read(&listen, async { true }).await, Port::Ours);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn only_another_program_is_a_problem() {
+    fn port_in_use_is_a_problem_only_if_another_program_holds_it() {
         let listen = Address::loopback(7100);
         let verdicts = [Port::Free, Port::Ours, Port::Foreign].map(|port| judge(&listen, &port).verdict);
         assert_eq!(verdicts, [Verdict::Ok, Verdict::Ok, Verdict::Problem]);

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_unit_is_read() {
+    fn durations_round_trip_in_every_unit() {
         for (text, ms) in [("0s", 0), ("500ms", 500), ("30s", 30_000), ("5m", 300_000), ("2h", 7_200_000)] {
             assert_eq!(parse(text), Ok(Duration::from_millis(ms)), "{text}");
             assert_eq!(written(ms), text);
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_holds_its_ends_and_is_said_otherwise() {
+    fn duration_range_is_inclusive_and_is_named_in_the_error() {
         let lease = within(1_000..=43_200_000);
         assert_eq!(lease("1s"), Ok(Duration::from_secs(1)));
         assert_eq!(lease("12h"), Ok(Duration::from_secs(43_200)));

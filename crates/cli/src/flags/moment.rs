@@ -18,7 +18,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_needs_its_zone() {
+    fn timestamp_without_time_zone_is_rejected() {
         let seconds = |text: &str| moment(text).map(|moment| moment.seconds);
         for text in
             ["2030-01-31T09:00:00Z", "2030-01-31 09:00:00z", "2030-01-31t10:00:00+01:00", "2030-01-31T04:00:00-05:00"]

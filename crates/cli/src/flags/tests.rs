@@ -7,12 +7,12 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn the_command_line_is_consistent() {
+fn clap_definition_passes_debug_assert() {
     Cli::command().debug_assert();
 }
 
 #[test]
-fn every_option_of_a_role_has_its_flag() {
+fn every_host_and_gateway_option_has_a_flag() {
     let command = Cli::command();
     for spec in options::ALL {
         let roles: &[&str] = match spec.section {
@@ -29,7 +29,7 @@ fn every_option_of_a_role_has_its_flag() {
 }
 
 #[test]
-fn every_flag_of_a_role_reaches_its_option() {
+fn every_host_and_gateway_flag_sets_an_option() {
     let flags = |role: &str| {
         let command = Cli::command();
         let role = command.find_subcommand(role).unwrap();
@@ -57,7 +57,7 @@ fn every_flag_of_a_role_reaches_its_option() {
 }
 
 #[test]
-fn the_commands_of_the_readme_are_understood() {
+fn readme_commands_parse() {
     for line in [
         "conclave rooms create my-room",
         "conclave rooms watch my-room",
@@ -106,7 +106,7 @@ fn the_commands_of_the_readme_are_understood() {
 }
 
 #[test]
-fn nonsense_is_refused_where_it_stands() {
+fn invalid_arguments_are_rejected_by_the_parser() {
     for line in [
         "conclave rooms create My_Room",
         "conclave rooms watch my-room --topic everything",

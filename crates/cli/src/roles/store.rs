@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_gone_is_replaced_by_the_next() {
+    fn missing_store_is_replaced_by_a_new_generation() {
         let root = tempfile::tempdir().expect("a folder");
         assert_eq!((use_store(root.path()), use_store(root.path())), (1, 1));
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_whose_lock_cannot_be_opened_is_named() {
+    async fn unopenable_lock_file_gives_an_error_with_the_store_path() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = folder(root.path());
         let store = folder.store_path();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_in_use_stops_the_start_and_is_not_condemned() {
+    fn locked_store_fails_startup_and_is_not_marked_damaged() {
         let root = tempfile::tempdir().expect("a folder");
         let first = folder(root.path());
         let _in_use = open(&first).expect("a store");

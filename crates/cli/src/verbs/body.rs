@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_is_json_text_or_base64_and_says_which() {
+    fn body_is_returned_as_json_text_or_base64_with_its_encoding() {
         assert_eq!(value(b"{\"a\": 1}", "application/json; charset=utf-8"), (json!({"a": 1}), "json"));
         assert_eq!(value(b"[1]", "application/cloudevents+json"), (json!([1]), "json"));
         assert_eq!(value(b"{", "application/json"), (json!("{"), "text"));
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_one_line_for_people() {
+    fn table_output_puts_a_body_on_one_line() {
         assert_eq!(line(b"a\r\n\tb\x1b[2J"), "a   b [2J");
         assert_eq!(line(&[0xff, 0]), "/wA=");
         assert_eq!(excerpt(&[0xff, 0]), "2 bytes");

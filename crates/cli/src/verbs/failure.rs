@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_message_reason_and_remedy() {
+    fn api_error_prints_message_reason_and_remedy() {
         let text = explain(&refused(ErrorReason::RoomNotFound));
         let expected = "error: NotFound: no such room\nreason: ROOM_NOT_FOUND\n\
                         remedy: create the room with `conclave rooms create`";
@@ -81,13 +81,13 @@ mod tests {
     }
 
     #[test]
-    fn what_surrounds_a_refusal_does_not_hide_its_reason() {
+    fn api_error_wrapped_in_context_still_prints_its_reason() {
         let error = Err::<(), _>(refused(ErrorReason::TooLarge)).context("message 2").unwrap_err();
         assert_eq!(explain(&error), "error: message 2: InvalidArgument: no such room\nreason: TOO_LARGE");
     }
 
     #[test]
-    fn an_error_of_this_machine_has_no_reason() {
+    fn local_error_prints_no_reason() {
         assert_eq!(explain(&anyhow::anyhow!("no token")), "error: no token");
     }
 }

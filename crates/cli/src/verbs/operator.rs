@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_scope_is_refused_with_those_that_exist() {
+    fn unknown_scope_error_lists_the_valid_scopes() {
         for scope in ["message.read", "sync.write=a", "queues.send=a"] {
             let refused = given(&[scope]).expect_err(scope).to_string();
             assert!(refused.contains(scope) && refused.ends_with(SCOPES), "{refused}");

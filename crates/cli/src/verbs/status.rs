@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_shows_what_it_has_stopped_and_one_that_is_silent_says_why() {
+    fn host_row_shows_stopped_replicas_or_why_the_host_is_unreachable() {
         let replica = |shard, leading, reason: Option<&str>| ShardStatus {
             shard,
             leading,
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_are_behind_until_their_replica_answers_votes_and_has_applied_what_the_leader_has() {
+    fn replica_is_behind_unless_reachable_voting_and_caught_up() {
         let replica = |replica_id, applied| ShardStatus {
             replica_id,
             applied_index: Some(applied),

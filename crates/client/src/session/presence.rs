@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_frame_that_was_answered_attaches_it_again() {
+    fn participant_is_reattached_with_the_last_successful_attach_frame() {
         let mut presence = Presence::default();
         assert_eq!(attach(&mut presence, b"first", attached(30)), None);
         assert_eq!(attach(&mut presence, b"second", attached(6)), None);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_on_its_way_is_not_undone_by_the_older_frame() {
+    fn participant_is_not_reattached_while_a_change_is_in_flight() {
         let mut presence = Presence::default();
         attach(&mut presence, b"first", attached(30));
         presence.ask();
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_detached_is_not_attached_again() {
+    fn detached_participant_is_not_reattached() {
         let detached = || Ok(Response::DetachParticipant(DetachParticipantResponse {}));
         let own = || Change::Detach("rooms/lab/participants/ann".to_owned());
         for (change, result, gone) in [

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_begun_is_asked_for_again_after_its_cursor() {
+    fn confirmed_subscriptions_resume_after_their_cursor() {
         let mut subscriptions = Subscriptions::default();
         let (log, _updates) = subscriptions.add(request("rooms/lab/messages")).expect("room for it");
         let (document, _updates_too) = subscriptions.add(request("rooms/lab/documents/a")).expect("room for it");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_abandoned_before_it_began_is_ended_once_it_has() {
+    fn subscription_dropped_early_is_unsubscribed_once_confirmed() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         assert_eq!(subscriptions.abandon(number), None);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_buffer_gives_the_update_back_and_an_error_is_the_last() {
+    fn full_buffer_returns_the_update_and_an_error_ends_the_subscription() {
         let mut subscriptions = Subscriptions::default();
         let (number, mut updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         subscriptions.begin(number);
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_is_asked_for_again() {
+    fn resubscription_includes_earlier_credit() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab/queues/jobs")).expect("room for it");
         subscriptions.begin(number);

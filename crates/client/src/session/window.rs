@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_reply_is_sent_again_in_order_and_nothing_else() {
+    fn restart_resends_only_unanswered_frames_in_order() {
         let mut window = window(10);
         fill(&mut window, &[Durable, Transient, Durable, Transient, Durable]);
         assert_eq!(sent(&mut window), [1, 2, 3, 4, 5]);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn one_frame_over_the_byte_limit_goes_alone() {
+    fn byte_limit_holds_back_all_but_the_first_frame() {
         let mut window = Window::new(WindowLimits { frames: 10, bytes: 15 + 2 * ENVELOPE_BYTES });
         fill(&mut window, &[Durable; 2]);
         assert_eq!(sent(&mut window), [1]);
@@ -307,14 +307,14 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_count_as_the_cluster_counts_them() {
+    fn envelope_bytes_count_towards_the_window() {
         let mut window = Window::new(WindowLimits { frames: 10, bytes: 30 + 2 * ENVELOPE_BYTES });
         fill(&mut window, &[Durable; 3]);
         assert_eq!(sent(&mut window), [1, 2]);
     }
 
     #[test]
-    fn a_reply_to_what_was_not_sent_is_ignored() {
+    fn reply_to_an_unsent_frame_is_ignored() {
         let mut window = window(1);
         fill(&mut window, &[Durable, Durable, Transient]);
         assert_eq!(sent(&mut window), [1]);
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn running_too_far_ahead_is_refused() {
+    fn enqueue_fails_when_the_send_queue_is_full() {
         let mut window = window(1);
         for number in 0..MAX_QUEUED_FRAMES as u32 {
             window.enqueue(Durable, Bytes::new(), number).unwrap();

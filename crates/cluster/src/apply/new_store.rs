@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn every_replica_of_the_lost_store_gets_a_new_id_in_its_place() {
+    fn replicas_of_a_lost_store_get_new_ids_at_the_same_positions() {
         let before = active();
         assert_eq!(before.shards[1].preferred_leader, ReplicaId(1_004), "the sample has the lost node lead");
         let after = changed(Some(&before), &register(2));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_store_is_refused_with_what_to_do() {
+    fn registering_an_older_store_is_refused_with_recovery_advice() {
         let table = changed(Some(&active()), &register(3));
         let refused = apply(Some(&table), &register(2)).unwrap_err();
         assert_eq!(refused, MetaRefusal::OldStore { node: LOST, known: 3, given: 2 });
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_else_holds_is_not_given_up_silently() {
+    fn new_store_is_refused_if_the_lost_one_held_a_groups_only_replica() {
         let mut table = active();
         table.shards[2].replicas.retain(|replica| replica.node == LOST);
         table.shards[2].preferred_leader = table.shards[2].replicas[0].replica;
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_may_not_have_begun_keeps_its_first_members() {
+    fn shard_keeps_its_initial_members_until_it_is_activated() {
         let before = founded();
         let lost = changed(Some(&before), &register(2));
         assert_eq!(lost.shards, before.shards, "whoever gives the groups their members sees one list only");

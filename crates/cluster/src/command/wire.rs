@@ -130,7 +130,7 @@ mod tests {
     use crate::apply::tests::commands;
 
     #[test]
-    fn commands_survive_their_bytes() {
+    fn meta_commands_round_trip_through_encoding() {
         for command in commands() {
             assert_eq!(MetaCommand::decode(&command.encode()), Ok(command));
         }

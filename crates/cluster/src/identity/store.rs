@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condemned_store_gets_one_successor_and_older_ones_are_removed() {
+    fn unusable_store_is_replaced_once_and_older_stores_are_removed() {
         let root = tempfile::tempdir().expect("a folder");
         let mut folder = open(root.path());
         assert_eq!((folder.store(), folder.store_begun(), folder.condemned()), (1, false, None));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_of_the_identity_never_counts_to_a_number_that_is_known() {
+    fn restored_identity_file_never_reuses_a_store_number() {
         let root = tempfile::tempdir().expect("a folder");
         let lose_store = |seconds| {
             let folder = open(root.path());
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_and_a_learned_cluster_do_not_undo_each_other() {
+    fn concurrent_identity_file_updates_are_both_kept() {
         let root = tempfile::tempdir().expect("a folder");
         let cluster = ClusterUuid([3; 16]);
         for round in 0..20 {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_reason_stays_and_is_one_line() {
+    fn unusable_store_keeps_the_first_reason_as_one_line() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.verdict().condemn(&"é ".repeat(1_000)).expect("condemned");
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_knew_its_cluster_had_a_store() {
+    fn folder_with_a_cluster_id_counts_its_first_store_as_created() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.learn_cluster(ClusterUuid([3; 16])).expect("learned");
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_is_its_whole_cluster_gets_no_empty_store() {
+    fn single_host_cluster_refuses_to_replace_its_store() {
         let root = tempfile::tempdir().expect("a folder");
         let origin = Origin::founder(vec!["a:1".into()], "a:1").expect("a founder");
         let folder = DataFolder::open(root.path(), &token(), origin).expect("a folder");

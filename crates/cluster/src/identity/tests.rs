@@ -15,7 +15,7 @@ pub(crate) fn founder() -> Origin {
 }
 
 #[test]
-fn a_folder_is_the_same_node_of_the_same_cluster_for_ever() {
+fn reopened_folder_keeps_its_node_and_cluster_ids() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("data");
     let folder = DataFolder::open(&path, &token(), founder()).unwrap();
@@ -34,7 +34,7 @@ fn a_folder_is_the_same_node_of_the_same_cluster_for_ever() {
 }
 
 #[test]
-fn another_token_list_or_place_is_refused() {
+fn folder_refuses_a_different_token_host_list_or_position() {
     let root = tempfile::tempdir().unwrap();
     DataFolder::open(root.path(), &token(), founder()).unwrap();
     let open = |token: &str, origin| DataFolder::open(root.path(), &token.parse().unwrap(), origin).unwrap_err();
@@ -56,7 +56,7 @@ fn another_token_list_or_place_is_refused() {
 }
 
 #[test]
-fn foreign_folders_are_refused_and_left_alone() {
+fn folder_with_unrelated_files_is_refused_and_not_modified() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join("photo.jpg"), "x").unwrap();
     let refused = DataFolder::open(root.path(), &token(), founder()).unwrap_err();
@@ -93,7 +93,7 @@ fn a_reloaded_folder_knows_what_another_process_wrote() {
 }
 
 #[test]
-fn an_interrupted_first_write_is_begun_again() {
+fn folder_opens_after_an_interrupted_first_identity_write() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join(NEW_FILE), "conclave ide").unwrap();
     DataFolder::open(root.path(), &token(), founder()).unwrap();
@@ -112,7 +112,7 @@ fn the_first_three_or_five_hosts_hold_the_metadata_group() {
 }
 
 #[test]
-fn a_list_must_name_this_host_and_nobody_twice() {
+fn initial_hosts_must_include_this_host_and_have_no_duplicates() {
     assert!(Origin::founder(hosts(), "host-9:7000").is_err());
     assert!(Origin::founder(vec!["a:1".into(), "a:1".into()], "a:1").is_err());
     assert!(Origin::founder(vec!["a".into()], "a").is_err());

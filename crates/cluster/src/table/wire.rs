@@ -197,13 +197,13 @@ mod tests {
     use crate::table::tests::sample;
 
     #[test]
-    fn a_table_survives_its_bytes() {
+    fn cluster_table_round_trips_through_encoding() {
         let table = sample();
         assert_eq!(ClusterTable::decode(&table.encode()), Ok(table));
     }
 
     #[test]
-    fn bytes_from_before_stores_were_numbered_mean_the_first() {
+    fn missing_store_number_decodes_as_the_first_store() {
         let mut old = sample().to_wire();
         old.nodes.iter_mut().for_each(|node| node.store = 0);
         let shards = old.shards.iter_mut().flat_map(|shard| &mut shard.replicas);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_tables_are_refused_with_the_field() {
+    fn decoding_a_damaged_table_names_the_bad_field() {
         type Damage = (&'static str, fn(&mut wire::ClusterTable));
         let damages: [Damage; 8] = [
             ("cluster_uuid", |table| table.cluster_uuid.truncate(5)),

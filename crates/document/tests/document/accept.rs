@@ -120,7 +120,7 @@ proptest! {
 
     /// Covers editors with large values, lost updates and many clients.
     #[test]
-    fn a_room_holds_what_the_editor_shows_after_the_repair(
+    fn editor_matches_the_room_after_applying_the_repair_update(
         seed in any::<u64>(), habit in habit(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
     ) {
         let (server, _) = session(seed, habit, 40);
@@ -178,7 +178,7 @@ fn picture(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_picture_that_is_too_large_is_named_and_the_text_below_it_kept() {
+fn oversized_picture_is_reported_and_following_text_is_kept() {
     let text = [&[4, 1, 4][..], b"text", &[5], b"below"].concat();
     let update = section(&[&picture(9_500_000), &text], &[0]);
     let accepted = accept(&update, None, usize::MAX).expect("can be read");
@@ -190,7 +190,7 @@ fn a_picture_that_is_too_large_is_named_and_the_text_below_it_kept() {
 }
 
 #[test]
-fn a_picture_that_fits_goes_by_itself_and_text_in_small_parts() {
+fn large_picture_gets_its_own_part_and_text_is_split_small() {
     let mut text = vec![4, 1, 1, b't'];
     number(2 << 20, &mut text);
     text.extend(vec![b'x'; 2 << 20]);
@@ -202,7 +202,7 @@ fn a_picture_that_fits_goes_by_itself_and_text_in_small_parts() {
 }
 
 #[test]
-fn values_that_may_not_be_stored_are_left_out_alone() {
+fn only_the_unstorable_values_of_an_update_are_omitted() {
     let deep = [&[8, 1, 1, b't', 1][..], &[117, 1].repeat(65), &[126]].concat();
     let cases: [(&str, &[u8]); 5] = [
         ("a value in `t`, nested deeper than 64 levels", &deep),
@@ -224,7 +224,7 @@ fn values_that_may_not_be_stored_are_left_out_alone() {
 
 /// One message can have a million omitted parts in a root type whose name is a million bytes long.
 #[test]
-fn a_long_name_is_told_in_short() {
+fn long_root_type_name_is_truncated_in_the_report() {
     let mut block = vec![2, 1];
     number(10_000, &mut block);
     block.extend([b'n'; 10_000]);
@@ -236,7 +236,7 @@ fn a_long_name_is_told_in_short() {
 
 /// Yjs merges values that a client appends consecutively into one block.
 #[test]
-fn one_value_that_may_not_be_stored_leaves_its_neighbours_alone() {
+fn unstorable_value_is_omitted_and_the_rest_of_its_block_is_kept() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
@@ -251,7 +251,7 @@ fn one_value_that_may_not_be_stored_leaves_its_neighbours_alone() {
 }
 
 #[test]
-fn a_hole_before_or_behind_all_of_a_clients_blocks_refuses_nothing() {
+fn leading_or_trailing_skip_block_does_not_reject_any_block() {
     let (behind, letter): (&[u8], &[u8]) = (&[0x84, 1, 3, 1, b'x'], &[4, 1, 1, b't', 1, b'a']);
     let before = section(&[&[10, 4], behind], &[0]);
     let accepted = accept(&before, Some(&Clocks::from([(YjsClient(1), 4)])), usize::MAX).expect("can be read");
@@ -264,7 +264,7 @@ fn a_hole_before_or_behind_all_of_a_clients_blocks_refuses_nothing() {
 /// Each letter of client 2 depends on a missing clock of client 1. Comparing every letter with every gap would take
 /// minutes.
 #[test]
-fn a_message_full_of_holes_takes_no_longer_than_another() {
+fn update_with_many_clock_gaps_is_not_processed_in_quadratic_time() {
     const HOLES: u64 = 200_000;
     let mut update = vec![2];
     number(HOLES, &mut update);
@@ -284,7 +284,7 @@ fn a_message_full_of_holes_takes_no_longer_than_another() {
 }
 
 #[test]
-fn what_lies_behind_a_hole_waits_for_it() {
+fn blocks_after_a_clock_gap_are_deferred_and_the_gap_is_reported() {
     let [a, c, d] = [&[4, 1, 1, b't', 1, b'a'][..], &[0x84, 1, 2, 1, b'c'], &[0x84, 9, 0, 1, b'd']];
     // Client 1 has a clock gap. Client 9 depends on a block after the gap, and client 5 depends on client 9.
     let five = [&[2, 5, 0, 4, 1, 1, b't', 1, b'e'], d].concat();
@@ -311,7 +311,7 @@ fn what_lies_behind_a_hole_waits_for_it() {
 }
 
 #[test]
-fn an_update_that_lacks_its_beginning_waits() {
+fn update_that_starts_after_a_clock_gap_is_deferred() {
     let update = Bytes::from_static(&[1, 1, 1, 4, 0x84, 1, 3, 1, b'x', 0]);
     let accepted = accept(&update, Some(&Clocks::new()), usize::MAX).expect("can be read");
     assert_eq!(accepted.missing, [RequiredClock { client: YjsClient(1), clock: 4 }]);
@@ -320,7 +320,7 @@ fn an_update_that_lacks_its_beginning_waits() {
 }
 
 #[test]
-fn an_update_of_too_many_clients_is_cut_whatever_its_size() {
+fn small_update_with_too_many_clients_is_split() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
     let mut all = Vec::new();
     number(CLIENTS, &mut all);
@@ -335,7 +335,7 @@ fn an_update_of_too_many_clients_is_cut_whatever_its_size() {
 }
 
 #[test]
-fn only_what_is_nested_too_deep_is_left_out() {
+fn only_types_beyond_the_nesting_limit_are_omitted() {
     let deepest = MAX_NESTED_TYPES as u64 + 1;
     let accepted = accept(&nested(0, deepest + 100), None, usize::MAX).expect("can be read");
     let clocks: Vec<_> = accepted.left_out.iter().map(|part| (part.clocks.from, part.clocks.to)).collect();

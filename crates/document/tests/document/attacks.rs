@@ -45,7 +45,7 @@ fn json_nested_deep_is_refused() {
 }
 
 #[test]
-fn declared_counts_are_held_against_the_bytes() {
+fn declared_counts_larger_than_the_input_are_rejected() {
     let huge = [0x80, 0x80, 0x80, 0x80, 0x08]; // 2^31
     let refused =
         |update: &[u8]| assert!(matches!(admit(update), Err(UpdateError::Count { .. } | UpdateError::Truncated)));
@@ -61,7 +61,7 @@ fn declared_counts_are_held_against_the_bytes() {
 }
 
 #[test]
-fn a_long_run_costs_no_more_than_its_bytes() {
+fn huge_collected_range_is_admitted_up_to_the_clock_limit() {
     // A block of a few bytes that claims 2^31 garbage-collected clocks, one more than the limit.
     let beyond = [0x80, 0x80, 0x80, 0x80, 0x08];
     assert_eq!(admit(&[&[1, 1, 1, 0, 0], &beyond[..], &[0]].concat()), Err(UpdateError::Clock { limit: 0x7fff_ffff }));
@@ -71,7 +71,7 @@ fn a_long_run_costs_no_more_than_its_bytes() {
 }
 
 #[test]
-fn what_yjs_and_yrs_would_never_write_is_refused() {
+fn encodings_that_yjs_and_yrs_never_write_are_rejected() {
     let cases: &[(&str, Vec<u8>, UpdateError)] = &[
         ("no bytes", vec![], UpdateError::Truncated),
         ("no deletions", vec![0], UpdateError::Truncated),
@@ -150,7 +150,7 @@ fn too_many_bytes_and_clients_are_refused() {
 
 /// Two clients whose blocks depend on each other in a cycle.
 #[test]
-fn clients_that_wait_for_each_other_are_refused() {
+fn update_with_cyclic_dependencies_is_rejected() {
     let update = |left_of_two: u8| {
         let two = [2, 2, 0, 0x84, 1, left_of_two, 1, b'x', 0x84, 2, 0, 1, b'y'];
         let one = [2, 1, 0, 4, 1, 1, b't', 1, b'a', 0x84, 2, 1, 1, b'b'];
@@ -162,7 +162,7 @@ fn clients_that_wait_for_each_other_are_refused() {
 }
 
 #[test]
-fn what_an_update_builds_on_is_told_by_client() {
+fn required_clocks_are_reported_per_client() {
     // Client 5 adds clocks 7..9 between the elements 2:3 and 4:9, and deletes ranges of clients 5, 6 and 4.
     let update = [&[1, 1, 5, 7, 0xc4, 2, 3, 4, 9, 2, b'h', b'i'][..], &[3, 6, 2, 0, 2, 5, 1, 5, 1, 3, 8, 4, 1, 2, 1]];
     let expected = UpdateClocks {
@@ -194,14 +194,14 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn arbitrary_bytes_are_read_without_harm(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+    fn random_bytes_do_not_crash_the_parsers(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
         let _ = admit(&bytes);
         let _ = conclave_document::decode_state_vector(&bytes);
     }
 
     /// Real updates consist mostly of small numbers, so such input gets deeper into the parser.
     #[test]
-    fn arbitrary_small_numbers_are_read_without_harm(
+    fn validate_and_admit_agree_on_random_small_numbers(
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
     ) {
         if let (Ok(clocks), Ok(admitted)) = (validate(&bytes), admit(&bytes)) {

@@ -61,7 +61,7 @@ fn text_is_edited_at_units_of_utf_16() {
 }
 
 #[test]
-fn edits_out_of_place_are_refused_with_their_place() {
+fn invalid_text_edit_is_rejected_with_its_index() {
     let mut desk = Desk::default();
     desk.edit(&[insert(None, "a🌍b")]).unwrap();
     let error = |desk: &mut Desk, edit| desk.edit(&[insert(0, "x"), edit]).unwrap_err().to_string();
@@ -106,7 +106,7 @@ fn pieces(desk: &Desk) -> String {
 }
 
 #[test]
-fn an_embedded_value_counts_as_one_unit_and_half_a_character_is_refused_behind_it() {
+fn embed_counts_as_one_unit_when_checking_for_split_surrogate_pairs() {
     let mut desk = text_with_picture();
     let edit = |at: u32, delete: u32| TextEdit { at: Some(at), delete, insert: String::new() };
     let mut error = |edit| desk.edit(&[edit]).unwrap_err().to_string();
@@ -122,7 +122,7 @@ fn an_embedded_value_counts_as_one_unit_and_half_a_character_is_refused_behind_i
 }
 
 #[test]
-fn a_text_of_a_picture_alone_is_a_text() {
+fn text_that_contains_only_an_embed_is_still_editable_as_text() {
     let mut desk = text_with_picture();
     desk.edit(&[TextEdit { at: Some(2), delete: 3, insert: String::new() }]).unwrap();
     desk.edit(&[TextEdit { at: Some(0), delete: 1, insert: String::new() }]).unwrap();
@@ -132,7 +132,7 @@ fn a_text_of_a_picture_alone_is_a_text() {
 }
 
 #[test]
-fn a_patch_of_a_text_leaves_the_pictures_beside_what_it_changes() {
+fn text_patch_keeps_embeds_outside_the_changed_range() {
     let replaced = |wanted: &str| {
         let mut desk = text_with_picture();
         desk.patch(&json!([{"op": "replace", "path": "/text", "value": wanted}])).unwrap();
@@ -148,7 +148,7 @@ fn a_patch_of_a_text_leaves_the_pictures_beside_what_it_changes() {
 }
 
 #[test]
-fn a_replica_refuses_edits_that_leave_half_a_character() {
+fn replica_rejects_edits_that_split_a_surrogate_pair() {
     let mut one = Replica::new(YjsClient(1));
     let mut two = Replica::new(YjsClient(2));
     let typed = one.insert("text", 0, "a🌍b").unwrap();
@@ -165,7 +165,7 @@ fn a_replica_refuses_edits_that_leave_half_a_character() {
 }
 
 #[test]
-fn a_path_leads_into_any_root_type_of_a_new_document() {
+fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
     let made = |patch: Value| {
         let mut desk = Desk::default();
         desk.patch(&patch).unwrap();
@@ -201,7 +201,7 @@ fn a_document_is_built_step_by_step_from_empty_values() {
 }
 
 #[test]
-fn an_emptied_root_type_is_what_it_was() {
+fn emptied_root_type_keeps_its_kind() {
     let mut desk = Desk::default();
     desk.patch(&json!([
         {"op": "add", "path": "/users", "value": {"42": "ann"}},
@@ -217,7 +217,7 @@ fn an_emptied_root_type_is_what_it_was() {
 }
 
 #[test]
-fn each_operation_does_as_its_rfc_says() {
+fn patch_operations_follow_rfc_6902() {
     let mut desk = Desk::default();
     desk.patch(&json!([
         {"op": "add", "path": "/board", "value": {"title": "plan", "cards": [{"n": 1}, {"n": 2.5}], "a/b": null}},
@@ -243,7 +243,7 @@ fn each_operation_does_as_its_rfc_says() {
 }
 
 #[test]
-fn a_patch_changes_no_more_than_it_says() {
+fn replace_patch_produces_a_minimal_update() {
     let mut desk = Desk::default();
     desk.patch(&json!([{"op": "add", "path": "/text", "value": "the quick brown fox"}])).unwrap();
     desk.patch(&json!([{"op": "add", "path": "/board", "value": {"cards": [{"t": "one"}, {"t": "two"}], "n": 1}}]))
@@ -265,7 +265,7 @@ fn a_patch_changes_no_more_than_it_says() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn invalid_patch_error_names_the_field_and_the_rule() {
     let mut desk = Desk::default();
     desk.patch(&json!([{"op": "add", "path": "/m", "value": {"a": [1], "s": "x"}}])).unwrap();
     let cases = [
@@ -309,7 +309,7 @@ fn what_is_wrong_is_named() {
 }
 
 #[test]
-fn copies_of_copies_end_at_a_limit() {
+fn patch_over_the_size_depth_or_array_limit_is_rejected() {
     let mut desk = Desk::default();
     let mut patch = vec![json!({"op": "add", "path": "/m", "value": {"a": ["x".repeat(1_000)]}})];
     for _ in 0..40 {
@@ -326,7 +326,7 @@ fn copies_of_copies_end_at_a_limit() {
 
 /// A thousand copies of this text would use gigabytes before the update's size could be checked.
 #[test]
-fn copies_count_what_their_json_does_not_show() {
+fn copied_embeds_count_towards_the_patch_size_limit() {
     let doc = Doc::new();
     {
         let mut txn = doc.transact_mut();
@@ -345,7 +345,7 @@ fn copies_count_what_their_json_does_not_show() {
 
 /// Each operation scans the document from the beginning to find its position.
 #[test]
-fn a_large_document_takes_fewer_operations_at_once() {
+fn large_document_allows_fewer_operations_per_change() {
     let mut desk = Desk::default();
     let mut author = Replica::new(YjsClient(1));
     for _ in 0..6 {
@@ -398,7 +398,7 @@ fn step() -> impl Strategy<Value = Value> {
 proptest! {
     /// Compares the result of each operation with the `json_patch` library.
     #[test]
-    fn a_patch_does_what_it_does_to_plain_json(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
+    fn each_patch_operation_matches_the_json_patch_library(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
         let mut desk = Desk::default();
         // An empty root type has no kind, so the key `keep` keeps this one non-empty.
         let mut plain = json!({"r": {"keep": 1, "a": start}});
@@ -419,7 +419,7 @@ proptest! {
 
     /// Compares a whole patch with `json_patch`. The patch may empty the root type and then fill it again.
     #[test]
-    fn a_patch_goes_on_with_what_it_has_emptied(start in container(), steps in proptest::collection::vec(step(), 1..6)) {
+    fn patch_that_empties_a_root_type_matches_the_json_patch_library(start in container(), steps in proptest::collection::vec(step(), 1..6)) {
         let whole = [vec![json!({"op": "add", "path": "/r", "value": start})], steps].concat();
         let patch: json_patch::Patch = serde_json::from_value(json!(whole)).unwrap();
         let mut plain = json!({});

@@ -30,7 +30,7 @@ fn one(client: u64) -> Bytes {
 /// yrs starts with the highest client, so all sections wait for the lowest. It then recurses once per exhausted
 /// section.
 #[test]
-fn many_clients_that_wait_for_each_other_do_not_overflow_the_stack() {
+fn long_dependency_chain_of_clients_does_not_overflow_the_stack() {
     const CLIENTS: u64 = 10_000;
     on_a_small_stack(|| {
         let mut all = Vec::new();

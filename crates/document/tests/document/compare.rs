@@ -44,7 +44,7 @@ fn follow(mut json: Value, comparison: &Comparison) -> Value {
 }
 
 #[test]
-fn a_comparison_makes_one_state_into_the_other() {
+fn applying_a_comparison_turns_the_old_state_into_the_new() {
     for seed in 0..200 {
         let (server, _) = session(seed, Habit::Collects, 60);
         let states = [&[][..], &server.log[..server.log.len() / 2], &server.log];
@@ -59,7 +59,7 @@ fn a_comparison_makes_one_state_into_the_other() {
 }
 
 #[test]
-fn a_change_of_a_text_is_told_where_it_is() {
+fn text_changes_are_reported_with_their_positions() {
     let mut author = Replica::new(YjsClient(1));
     let mut log = vec![author.insert("text", 0, "One 🌍 for all.\nAnd more.").unwrap()];
     let from = log.clone();
@@ -78,7 +78,7 @@ fn a_change_of_a_text_is_told_where_it_is() {
 }
 
 #[test]
-fn a_change_inside_a_value_is_as_small_as_it() {
+fn change_inside_a_nested_value_gives_a_minimal_patch() {
     let desk = |value: Value| {
         let patch = json!([{"op": "add", "path": "/board", "value": value}]).to_string();
         let change = conclave_document::Change::Patch(conclave_document::change::Patch::parse(&patch).unwrap());

@@ -64,7 +64,7 @@ proptest! {
     /// A client that disconnected after `left` updates rejoins. It gets a diff of the base and the missing tail
     /// updates.
     #[test]
-    fn what_a_client_lacks_brings_it_up_to_date(seed in any::<u64>(), habit in habit(), left in 0_usize..80, cut in 0_usize..80) {
+    fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), habit in habit(), left in 0_usize..80, cut in 0_usize..80) {
         let (server, authors) = session(seed, habit, 80);
         let (left, cut) = (left.min(server.log.len()), cut.min(server.log.len()));
         let base = compact(None, &server.log[..cut], &clocks_of(&server, cut)).expect("compacts");
@@ -84,7 +84,7 @@ proptest! {
 
     /// A sole writer encodes its updates without yrs, so check that yrs reads the same text from them.
     #[test]
-    fn a_replica_alone_writes_what_it_means(seed in any::<u64>(), steps in 1_usize..400) {
+    fn updates_encoded_by_a_sole_writer_give_the_expected_text(seed in any::<u64>(), steps in 1_usize..400) {
         let mut random = Random::new(seed);
         let (mut replica, mut server) = (Replica::new(YjsClient(1 << 40)), Server::default());
         let mut text: Vec<char> = Vec::new();
@@ -167,7 +167,7 @@ pub fn clocks_of(server: &Server, updates: usize) -> Clocks {
 }
 
 #[test]
-fn a_replica_brings_another_up_to_date_by_its_clocks() {
+fn replicas_converge_by_exchanging_state_vector_diffs() {
     let (mut one, mut other) = (Replica::new(YjsClient(1)), Replica::new(YjsClient(2)));
     other.apply(&one.insert("text", 0, "shared").expect("inserts")).expect("applies");
     one.insert("text", 6, " mine").expect("inserts");
@@ -188,7 +188,7 @@ fn an_edit_beyond_the_end_changes_nothing() {
 }
 
 #[test]
-fn a_document_whose_clocks_are_not_those_counted_is_not_compacted() {
+fn compaction_fails_if_the_state_vector_is_not_the_expected_one() {
     let update = Replica::new(YjsClient(1)).insert("text", 0, "abc").expect("inserts");
     let counted = |clock| Clocks::from([(YjsClient(1), clock)]);
     assert!(compact(None, std::slice::from_ref(&update), &counted(3)).is_ok());

@@ -30,7 +30,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_tampered_update_that_is_admitted_does_no_harm(seed in any::<u64>(), collects in any::<bool>()) {
+    fn corrupted_update_that_passes_admission_is_safe_to_apply(seed in any::<u64>(), collects in any::<bool>()) {
         let habit = if collects { Habit::Collects } else { Habit::KeepsSubdocuments };
         let (server, authors) = session(seed, habit, 30);
         let mut random = Random::new(seed ^ 0x7a);

@@ -54,7 +54,7 @@ pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
 
 /// Each type arrives in its own update, so each update passes the nesting check.
 #[test]
-fn a_document_of_a_hundred_thousand_nested_types_is_read_as_deep_as_may_be() {
+fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
     on_a_small_stack(|| {
         // The two extra levels are the root type and the type inside the deepest allowed parent.
         const DEEPEST: usize = MAX_NESTED_TYPES + 2;
@@ -83,7 +83,7 @@ fn depth(base: Option<&[u8]>, tail: &[Bytes]) -> usize {
 }
 
 #[test]
-fn as_many_in_one_update_are_not_admitted() {
+fn single_update_beyond_the_nesting_limit_is_rejected() {
     let deepest = MAX_NESTED_TYPES as u64;
     assert_eq!(admit(&nested(0, 50_000)), Err(TOO_DEEP));
     assert_eq!(admit(&nested(0, deepest + 1)).err(), None, "the outermost is in the root type");
@@ -105,7 +105,7 @@ fn a_thread_of_300_replies_is_read_edited_and_deleted_on_a_small_stack() {
 
 /// A type inherits its neighbours' depth, so many sibling types do not count as deep nesting.
 #[test]
-fn many_types_beside_each_other_are_not_deep() {
+fn many_sibling_types_do_not_exceed_the_nesting_limit() {
     let mut update = vec![1];
     number(5_000, &mut update);
     update.extend([1, 0, 7, 1, 1, b't', 0]);

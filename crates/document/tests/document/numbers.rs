@@ -33,7 +33,7 @@ fn written(value: &str) -> (String, Any) {
 }
 
 #[test]
-fn whole_numbers_are_shown_without_a_fraction_however_they_are_kept() {
+fn whole_numbers_render_as_integers_even_if_stored_as_floats() {
     let safe = (1_i64 << 53) - 1;
     for number in [0, -1, i64::from(i32::MAX), 1 << 31, -(1 << 31), 1_766_519_176_000, 1 << 32, safe, -safe, 1 << 53] {
         assert_eq!(shown(Any::Number(Number::Int(number))), number.to_string());
@@ -46,7 +46,7 @@ fn whole_numbers_are_shown_without_a_fraction_however_they_are_kept() {
 }
 
 #[test]
-fn other_numbers_are_shown_as_they_are() {
+fn fractions_render_unchanged_and_non_finite_numbers_as_null() {
     assert_eq!(shown(0.1), "0.1");
     assert_eq!(shown(-2.5e-8), "-2.5e-8");
     assert_eq!(shown(1e300), "1e+300");
@@ -56,7 +56,7 @@ fn other_numbers_are_shown_as_they_are() {
 }
 
 #[test]
-fn numbers_of_a_patch_come_back_as_they_were() {
+fn numbers_round_trip_through_a_patch() {
     let cases = [
         ("1766519176000", "1766519176000"),
         ("-9007199254740992", "-9007199254740992"),
@@ -79,7 +79,7 @@ fn numbers_of_a_patch_come_back_as_they_were() {
 }
 
 #[test]
-fn a_number_that_would_change_is_refused_with_its_place() {
+fn inexact_number_is_rejected_with_its_operation_index() {
     let error = |number: &str| {
         let text =
             format!(r#"[{{"op":"add","path":"/a","value":{{}}}},{{"op":"add","path":"/a/b","value":[{number}]}}]"#);
@@ -94,7 +94,7 @@ fn a_number_that_would_change_is_refused_with_its_place() {
 }
 
 #[test]
-fn other_values_of_a_patch_come_back_as_they_were() {
+fn strings_booleans_and_null_round_trip_through_a_patch() {
     for value in [r#""2026-03-01T09:30:00Z""#, r#""9007199254740993""#, r#""\u0000\n\"\\é🌍""#, "true", "null", r#""""#]
     {
         let (json, _) = written(value);
@@ -119,7 +119,7 @@ fn keys_of_any_characters_are_written_and_read_back() {
 }
 
 #[test]
-fn bytes_and_what_json_does_not_know_have_one_form() {
+fn bytes_render_as_base64_and_undefined_as_null() {
     let base64 = ["", "AQ==", "AQI=", "AQID", "AQIDBA==", "AQIDBAU="];
     for (length, text) in base64.iter().enumerate() {
         let bytes: Vec<u8> = (1..=length as u8).collect();
@@ -130,7 +130,7 @@ fn bytes_and_what_json_does_not_know_have_one_form() {
 
 /// A JSON Patch move or copy preserves Yjs types: bytes stay bytes, and shared text stays shared text.
 #[test]
-fn what_is_moved_or_copied_stays_what_it_was() {
+fn move_and_copy_preserve_yjs_value_types() {
     let doc = Doc::new();
     {
         let mut txn = doc.transact_mut();

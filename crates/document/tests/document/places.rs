@@ -45,7 +45,7 @@ fn map() -> Bytes {
 }
 
 #[test]
-fn an_element_between_a_list_and_a_key_is_in_the_list() {
+fn element_between_a_list_item_and_a_map_entry_joins_the_list() {
     let between = adding(3, &[&[TEXT | BEHIND | BEFORE, 1, 1, 1, 2, 1, b'x']]);
     let mut tail = vec![map(), between];
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": "v" }] }));
@@ -57,7 +57,7 @@ fn an_element_between_a_list_and_a_key_is_in_the_list() {
 }
 
 #[test]
-fn an_element_between_two_types_outlives_the_one_that_it_is_before() {
+fn element_with_neighbours_in_two_types_belongs_to_the_left_type() {
     let arrays = [[TYPE, 1, 1, b'l', ARRAY].as_slice(), &[TYPE | BEHIND, 1, 0, ARRAY]];
     let elements = [[VALUES, 0, 1, 0, 1, 120].as_slice(), &[VALUES, 0, 1, 1, 1, 121]];
     let between = [VALUES | BEHIND | BEFORE, 1, 2, 1, 3, 1, 126];
@@ -71,7 +71,7 @@ fn an_element_between_two_types_outlives_the_one_that_it_is_before() {
 }
 
 #[test]
-fn what_is_inside_an_element_that_is_no_type_is_collected() {
+fn element_whose_parent_is_not_a_type_is_garbage_collected() {
     let text = [TEXT, 1, 1, b't', 2, b'a', b'b'];
     let inside = [TEXT, 0, 1, 0, 1, b'x'];
     let behind = [TEXT | BEHIND | BEFORE, 1, 2, 1, 1, 1, b'y'];
@@ -79,7 +79,7 @@ fn what_is_inside_an_element_that_is_no_type_is_collected() {
 }
 
 #[test]
-fn of_several_elements_under_one_key_the_last_counts() {
+fn last_of_several_elements_under_one_key_wins() {
     let map = [TYPE, 1, 1, b'l', MAP];
     let entry = [VALUES | KEYED, 0, 1, 0, 1, b'k', 3, 120, 121, 126];
     let beside = [VALUES | BEHIND, 1, 1, 1, 120];
@@ -94,7 +94,7 @@ fn of_several_elements_under_one_key_the_last_counts() {
 
 /// An update may repeat known elements together with new ones.
 #[test]
-fn what_is_repeated_beside_an_amended_element_stays() {
+fn corrected_update_keeps_the_known_elements_that_it_repeats() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
     let entry = [1, 1, 0, VALUES | KEYED, 1, 1, b'm', 1, b'k', 2, 120, 121];
     let tail = [
@@ -108,7 +108,7 @@ fn what_is_repeated_beside_an_amended_element_stays() {
 
 /// The server rejects such an update, but a client may still receive one.
 #[test]
-fn what_goes_on_known_elements_is_behind_them() {
+fn block_overlapping_known_elements_continues_after_them() {
     let mut replica = Replica::new(YjsClient(9));
     replica.apply(&map()).expect("applies");
     let elsewhere = [TEXT | KEYED, 1, 1, b'm', 1, b'k', 3, b'e', b'f', b'g'];
@@ -120,7 +120,7 @@ fn what_goes_on_known_elements_is_behind_them() {
 }
 
 #[test]
-fn what_comes_before_what_it_builds_on_waits_for_it() {
+fn out_of_order_update_is_pending_until_its_dependencies_arrive() {
     let mut author = Replica::new(YjsClient(1));
     let updates: Vec<Bytes> = ["a", "b", "c"].map(|text| author.insert("t", 0, text).expect("inserts")).into();
     let mut replica = Replica::new(YjsClient(2));

@@ -44,7 +44,7 @@ fn whole(tail: &[Bytes]) -> State<'_> {
 }
 
 #[test]
-fn whatever_was_edited_reads_as_it_did() {
+fn restore_after_random_edits_gives_the_earlier_content() {
     for seed in 0..60 {
         let (server, _) = session(seed, Habit::Collects, 60);
         let collected = compact(None, &server.log, &server.clocks).unwrap();
@@ -65,7 +65,7 @@ fn whatever_was_edited_reads_as_it_did() {
 }
 
 #[test]
-fn who_edits_meanwhile_holds_the_same_in_the_end() {
+fn restore_and_concurrent_edits_converge_in_either_order() {
     for seed in 0..100 {
         let (server, authors) = session(seed, Habit::Collects, 40);
         let update = restore(whole(&server.log), whole(&server.log[..20]), RESTORER).unwrap();
@@ -78,7 +78,7 @@ fn who_edits_meanwhile_holds_the_same_in_the_end() {
 }
 
 #[test]
-fn what_stands_in_both_is_not_touched() {
+fn restore_does_not_touch_unchanged_text() {
     let mut author = Replica::new(YjsClient(1));
     let paragraphs: String = (0..200).map(|number| format!("This is paragraph {number} of a text.\n")).collect();
     let mut log = vec![author.insert("text", 0, &paragraphs).unwrap()];
@@ -96,7 +96,7 @@ fn what_stands_in_both_is_not_touched() {
 
 /// Undo works by Yjs id, so unchanged characters must keep their ids even if the surrounding word changed.
 #[test]
-fn what_was_typed_is_not_typed_again() {
+fn restore_keeps_the_ids_of_unchanged_characters() {
     let mut ada = Replica::new(YjsClient(1));
     let mut log = vec![ada.insert("text", 0, "ab").unwrap(), ada.insert("text", 2, "c🌍").unwrap()];
     let past = log.clone();
@@ -112,7 +112,7 @@ fn what_was_typed_is_not_typed_again() {
 
 /// Uses a heading as ProseMirror stores it. Its level attribute must remain a number.
 #[test]
-fn what_editors_keep_in_xml_comes_back_as_it_was() {
+fn restore_preserves_xml_attributes_and_formatting() {
     let author = Author::new(1, Habit::Collects);
     let heading = {
         let mut txn = author.doc.transact_mut();
@@ -141,7 +141,7 @@ fn what_editors_keep_in_xml_comes_back_as_it_was() {
 }
 
 #[test]
-fn more_than_an_update_may_have_goes_in_parts() {
+fn large_restore_can_be_split_into_valid_updates() {
     let mut author = Replica::new(YjsClient(1));
     let line = "All work and no play makes Jack a dull boy. ";
     let mut log: Vec<Bytes> =
@@ -159,7 +159,7 @@ fn more_than_an_update_may_have_goes_in_parts() {
 }
 
 #[test]
-fn a_document_with_subdocuments_is_left_as_it_is() {
+fn restore_of_a_document_with_subdocuments_is_rejected() {
     let found = (0..40).find_map(|seed| {
         let (server, _) = session(seed, Habit::KeepsSubdocuments, 60);
         restore(whole(&server.log), whole(&[]), RESTORER).err()

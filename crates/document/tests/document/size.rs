@@ -45,7 +45,7 @@ fn recorded(path: &Path) -> (Vec<Bytes>, Author) {
 }
 
 #[test]
-fn a_compacted_document_is_as_large_as_yjs_keeps_it() {
+fn compacted_document_is_at_most_20_percent_larger_than_in_yrs() {
     let (log, author) = written();
     let (mut base, mut clocks) = (None, Clocks::new());
     for tail in log.chunks(TAIL) {

@@ -102,7 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_parts_of_a_document_make_the_document(seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..4_000) {
+    fn parts_of_a_split_document_rebuild_the_document(seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..4_000) {
         let (server, authors) = large_session(seed, habit);
         let whole = authors[0].encode();
         let parts = check(&[], &whole, max);
@@ -112,7 +112,7 @@ proptest! {
     }
 
     #[test]
-    fn the_parts_of_what_a_document_lacks_complete_it(
+    fn parts_of_a_split_diff_bring_a_document_up_to_date(
         seed in any::<u64>(), habit in habit(), left in 0_usize..50, max in SMALL_PART_BYTES..4_000,
     ) {
         let (server, authors) = large_session(seed, habit);
@@ -125,7 +125,7 @@ proptest! {
 
     /// A client that has only the first parts makes edits, including between two pieces of a split block.
     #[test]
-    fn edits_between_the_parts_are_where_the_whole_has_them(
+    fn edits_made_between_two_parts_converge_with_the_unsplit_update(
         seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
     ) {
         let (_, authors) = large_session(seed, habit);
@@ -149,7 +149,7 @@ proptest! {
 
     /// An editor without garbage collection sends deleted content. Removing that content must not change the document.
     #[test]
-    fn what_is_collected_before_it_is_sent_is_not_missed(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
+    fn collecting_deleted_content_before_sending_keeps_the_document_equal(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
         let (_, authors) = large_session(seed, Habit::KeepsSubdocuments);
         let whole = authors[0].encode();
         let collected = collect(&whole);
@@ -163,7 +163,7 @@ proptest! {
     }
 
     #[test]
-    fn a_limit_of_any_size_is_kept_or_said_to_be_too_small(seed in any::<u64>(), max in 0_usize..SMALL_PART_BYTES) {
+    fn split_respects_any_size_limit_or_fails_with_too_large(seed in any::<u64>(), max in 0_usize..SMALL_PART_BYTES) {
         let (_, authors) = session(seed, Habit::Collects, 30);
         let whole = authors[0].encode();
         match split(&whole, max) {
@@ -176,7 +176,7 @@ proptest! {
     /// A valid update splits into valid parts in causal order. An invalid update fails with the same error as in
     /// `validate`.
     #[test]
-    fn a_tampered_update_is_split_well_or_refused(seed in any::<u64>(), max in 0_usize..400) {
+    fn corrupted_update_is_split_into_valid_parts_or_rejected(seed in any::<u64>(), max in 0_usize..400) {
         let (_, authors) = session(seed, Habit::Collects, 20);
         let mut random = Random::new(seed ^ 0x7a);
         for _ in 0..200 {
@@ -190,7 +190,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn arbitrary_small_numbers_are_split_well_or_refused(
+    fn random_input_is_split_into_valid_parts_or_rejected(
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
         max in 0_usize..48,
     ) {
@@ -259,7 +259,7 @@ fn a_block_is_cut_as_yjs_cuts_it() {
 }
 
 #[test]
-fn what_cannot_be_cut_is_too_large() {
+fn indivisible_element_over_the_limit_fails_with_too_large() {
     let long = [b'x'; 100];
     let cases: &[(&str, Vec<u8>)] = &[
         ("bytes", [&[3, 1, 1, b't', 100], &long[..]].concat()),
@@ -294,7 +294,7 @@ fn deletions_come_last_and_are_cut_by_range() {
 }
 
 #[test]
-fn a_client_that_waits_for_another_comes_after_it() {
+fn split_orders_each_client_after_its_dependencies() {
     // Encode the highest client first, as Yjs does. Each client's letter follows the letter of the next lower client.
     const CLIENTS: u64 = 25_000;
     let mut all = Vec::new();
@@ -316,7 +316,7 @@ fn a_client_that_waits_for_another_comes_after_it() {
 }
 
 #[test]
-fn two_who_wrote_letter_by_letter_in_turn_are_interleaved() {
+fn split_interleaves_two_clients_that_typed_alternately() {
     let (mut one, mut other) = (Replica::new(YjsClient(1)), Replica::new(YjsClient(2)));
     for letter in 0..400 {
         other.apply(&one.insert("text", letter * 2, "a").expect("inserts")).expect("applies");
@@ -330,7 +330,7 @@ fn two_who_wrote_letter_by_letter_in_turn_are_interleaved() {
 }
 
 #[test]
-fn a_document_larger_than_an_update_is_split_by_the_limit_of_an_update() {
+fn parts_never_exceed_the_maximum_update_size() {
     let mut replica = Replica::new(YjsClient(1 << 40));
     let late = Author::new(9, Habit::Collects);
     replica.insert("text", 0, "between").expect("inserts");
@@ -350,7 +350,7 @@ fn a_document_larger_than_an_update_is_split_by_the_limit_of_an_update() {
 }
 
 #[test]
-fn what_others_write_where_a_block_is_cut_stays_in_it() {
+fn concurrent_insert_at_a_split_point_keeps_its_position() {
     let mut replica = Replica::new(YjsClient(1 << 40));
     replica.insert("text", 0, "before after").expect("inserts");
     replica.insert("text", 7, &"pasted ".repeat(30)).expect("inserts");
@@ -371,7 +371,7 @@ fn what_others_write_where_a_block_is_cut_stays_in_it() {
 
 /// Without garbage collection, a key's overwritten values merge into one block.
 #[test]
-fn values_that_were_replaced_are_cut_and_stay_replaced() {
+fn splitting_overwritten_map_values_keeps_the_last_value() {
     let author = Author::new(1, Habit::KeepsSubdocuments);
     let map = author.doc.get_or_insert_map("map");
     for value in 0..100_i64 {
@@ -387,7 +387,7 @@ fn values_that_were_replaced_are_cut_and_stay_replaced() {
 
 /// Each deleted range takes at least two bytes in the message, and ten times as much memory.
 #[test]
-fn a_message_of_more_elements_than_anybody_writes_is_refused() {
+fn message_over_the_element_limit_is_rejected() {
     let deleting = |ranges: u64| {
         let mut message = vec![0, 1, 1];
         number(ranges, &mut message);
@@ -403,7 +403,7 @@ fn a_message_of_more_elements_than_anybody_writes_is_refused() {
 }
 
 #[test]
-fn what_is_refused_whole_is_refused_for_the_same_reason() {
+fn split_rejects_invalid_updates_with_the_validation_error() {
     let hole = section(&[&[4, 1, 1, b't', 1, b'a'], &[10, 3], &[0x84, 1, 0, 1, b'b']], &[0]);
     assert_eq!(split(&hole, 10), Err(UpdateError::Hole { client: YjsClient(1) }));
     let circle = Bytes::from_static(&[

@@ -17,7 +17,7 @@ fn shown(edit: impl FnOnce(&mut TransactionMut<'_>)) -> serde_json::Value {
 }
 
 #[test]
-fn a_root_type_is_known_by_what_it_holds() {
+fn root_type_kind_is_inferred_from_its_content() {
     let json = shown(|txn| {
         let text = txn.get_or_insert_text("text");
         text.insert(txn, 0, "bold words");

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_frames_keep_their_order_whatever_was_answered_between() {
+    fn unanswered_frames_stay_ordered_after_out_of_order_replies() {
         let mut ledger = ledger();
         for sequence in 1..=6 {
             ledger.keep(sequence, FrameClass::Durable, frame(sequence));
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_counts_once() {
+    fn duplicate_or_unknown_reply_matches_no_frame() {
         let mut ledger = ledger();
         for sequence in 1..=3 {
             ledger.keep(sequence, FrameClass::Durable, frame(sequence));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ending_goes_with_the_frame_that_it_ends() {
+    fn appended_frame_is_resent_and_released_with_its_request() {
         let mut ledger = ledger();
         for sequence in 1..=2 {
             ledger.keep(sequence, FrameClass::Transient, frame(sequence));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_in_the_sequences_are_found() {
+    fn replies_match_frames_with_non_consecutive_sequence_numbers() {
         let mut ledger = ledger();
         for sequence in [3, 7, 20] {
             ledger.keep(sequence, FrameClass::Transient, frame(sequence));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_class_stops_reading_until_a_reply_comes() {
+    fn frame_limit_stops_reading_until_a_reply_arrives() {
         let mut ledger = ledger();
         for sequence in 1..=FRAMES_LIMIT as u64 {
             assert!(ledger.has_room());
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gateways_budget_is_shared_and_given_back() {
+    fn ledgers_share_one_budget_and_release_their_bytes() {
         let budget = RetainedBudget::new(10);
         let mut greedy = Ledger::new(0, budget.clone());
         greedy.keep(1, FrameClass::Durable, Bytes::from(vec![0; 12]));

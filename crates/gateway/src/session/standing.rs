@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriptions_go_on_where_they_were() {
+    fn subscriptions_resume_after_their_last_delivered_revision() {
         let mut standing = standing();
         begin(&mut standing, 1, 9, subscribe("nine", 4));
         begin(&mut standing, 2, 3, subscribe("three", 4));
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_was_there_is_not_made_again() {
+    fn resumed_document_subscription_does_not_recreate_the_document() {
         let document = |after_revision, create| {
             let resource = "rooms/lab/documents/notes".to_owned();
             Asked::Subscribe(Subscribe { resource, after_revision, create, ..Default::default() })
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_succeeded_stands() {
+    fn only_successful_requests_are_resent_to_a_new_host() {
         let mut standing = standing();
         let frame = send(&mut standing, 1, 1, subscribe("one", 0));
         assert!(resumed(&mut standing).is_empty(), "the ledger has it until it is answered");
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ending_sent_behind_a_beginning_wins_whichever_is_answered_first() {
+    fn request_ended_before_its_reply_is_not_resent_to_a_new_host() {
         let mut standing = standing();
         let begun = send(&mut standing, 1, 1, subscribe("one", 0));
         assert_eq!(unsubscribe(&mut standing, 1), Some(1), "to be sent again behind it");
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_is_part_of_what_stands_and_costs_no_more_each_time() {
+    fn credit_is_merged_into_the_subscription_without_using_more_memory() {
         let budget = RetainedBudget::new(1 << 20);
         let mut standing = Standing::new(budget.clone());
         let credit = |events| Asked::Credit(Credit { events });
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_takes_up_itself_stands_at_once() {
+    fn request_with_sequence_zero_is_active_without_a_reply() {
         let mut standing = standing();
         send(&mut standing, 0, 1, subscribe("one", 4));
         send(&mut standing, 0, 0, attach("guest"));
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_gives_its_bytes_back() {
+    fn ended_requests_release_their_budget() {
         let budget = RetainedBudget::new(1 << 20);
         let mut standing = Standing::new(budget.clone());
         for round in 0..3 {
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_place_is_said_to_have_ended_once() {
+    fn request_over_budget_is_reported_once_as_ended_on_failover() {
         let budget = RetainedBudget::new(60);
         let mut standing = Standing::new(budget.clone());
         begin(&mut standing, 1, 1, subscribe("one", 0));

@@ -238,7 +238,7 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn a_turn_that_comes_while_an_editor_reads_slowly_is_the_next_ones() {
+    async fn permit_granted_during_a_slow_write_passes_to_the_next_waiter() {
         let large_messages = Arc::new(Semaphore::new(1));
         let held = large_messages.clone().acquire_owned().await.unwrap();
         let mut turns = PollSemaphore::new(large_messages.clone());
@@ -255,7 +255,7 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn a_large_update_is_cut_away_from_what_serves_the_others() {
+    async fn large_update_is_split_on_a_blocking_thread() {
         let (dialect, room, document) = (Dialect::YWebsocket, "rooms/lab".to_owned(), "a".to_owned());
         let mut out = Outputs::default();
         let options = EditorOptions { dialect, room, document, create: None, read_only: false };
@@ -274,12 +274,12 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn an_editor_is_told_when_its_message_fails_us() {
+    async fn panic_while_processing_a_message_closes_with_internal_error() {
         assert_eq!(served(&desk()).await, Some(Close::INTERNAL));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_editor_whose_message_waits_for_its_turn_hears_the_room() {
+    async fn editor_waiting_for_a_large_message_permit_still_gets_the_session_status() {
         let desk = desk();
         let _turn_of_another = desk.core.large_messages.acquire().await.unwrap();
         assert_eq!(served(&desk).await, Some(Close::TRY_AGAIN), "the session's last word");

@@ -147,7 +147,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_sample_of_the_rfc_is_answered_as_it_says() {
+    fn rfc_6455_sample_handshake_gets_the_expected_accept_key() {
         let (response, address) = answer(&head("/hocuspocus/my%20room", &GOOD)).unwrap();
         assert_eq!(response.status(), StatusCode::SWITCHING_PROTOCOLS);
         assert_eq!(response.headers()[SEC_WEBSOCKET_ACCEPT], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_handshake_is_refused() {
+    fn invalid_websocket_handshake_is_rejected() {
         assert_eq!(answer(&head("/yjs/r/d", &[])).unwrap_err().status, StatusCode::UPGRADE_REQUIRED);
         for missing in 1..GOOD.len() {
             let mut headers = GOOD.to_vec();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_names_room_document_and_token() {
+    fn room_document_and_token_are_parsed_from_the_url() {
         let asked =
             |uri: &str, extra: &[(&str, &str)]| match answer(&head(uri, &[&GOOD[..], extra].concat())).unwrap().1 {
                 Address::YWebsocket(asked) => asked,

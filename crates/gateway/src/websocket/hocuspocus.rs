@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_quiet_socket_gets_a_keep_alive_that_its_provider_knows() {
+    async fn idle_socket_gets_the_keep_alive_for_its_provider_version() {
         let (mut page, serving) = page().await;
         let opened = Instant::now();
         assert_eq!(next(&mut page).await, [0, 1, 1, 0], "no token has come yet");
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_page_without_a_token_is_denied_once() {
+    async fn editor_without_a_token_is_denied_only_once() {
         const STEP_1: [u8; 6] = [1, b'd', 0, 0, 1, 0];
         let (mut page, _serving) = page().await;
         for _ in 0..2 {
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_has_one_large_message_until_its_bytes_are_done_with() {
+    fn second_large_message_waits_until_the_first_is_dropped() {
         let large = Arc::new(Semaphore::new(LARGE_MESSAGES));
         let (one, messages) = Inbox::new(large.clone());
         let (other, _) = Inbox::new(large);

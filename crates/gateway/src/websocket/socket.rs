@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_takes_little_at_a_time_stays() {
+    async fn slowly_reading_peer_is_not_disconnected() {
         let (mut socket, mut peer) = pair();
         assert!(socket.read().now_or_never().is_none());
         let taking = async {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_socket_lingers_until_it_has_its_age_or_the_peer_leaves() {
+    async fn socket_lingers_until_its_minimum_age_or_until_the_peer_leaves() {
         const AGE: Duration = Duration::from_secs(5);
         let (mut socket, mut peer) = pair();
         let opened = Instant::now();
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_says_little_at_a_time_stays() {
+    async fn slowly_sending_peer_is_not_disconnected() {
         let (mut socket, mut peer) = pair();
         let length = u16::try_from(STEP_BYTES * STEPS).unwrap().to_be_bytes();
         // Header of a binary frame with an all-zero mask.

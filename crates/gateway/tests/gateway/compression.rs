@@ -47,7 +47,7 @@ async fn gzip_requests_reach_the_host_uncompressed() {
 }
 
 #[tokio::test]
-async fn other_encodings_are_refused_with_the_supported_ones() {
+async fn unsupported_encoding_is_rejected_with_a_list_of_supported_encodings() {
     let front = Front::start(vec!["127.0.0.1:1".to_owned()], GatewayOptions::default()).await;
     let calling = front.channel().await.oneshot(call("snappy", &GetRoomRequest::default()));
     let response = in_time(calling).await.unwrap();

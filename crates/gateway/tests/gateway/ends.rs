@@ -53,7 +53,7 @@ async fn cuttable(to: String) -> (String, JoinHandle<()>) {
 }
 
 #[tokio::test]
-async fn a_client_that_closes_its_half_leaves() {
+async fn client_half_close_is_forwarded_to_the_host() {
     let mut stage = Stage::set().await;
     drop(stage.frames);
     assert!(stage.call.ended().await);
@@ -62,7 +62,7 @@ async fn a_client_that_closes_its_half_leaves() {
 }
 
 #[tokio::test]
-async fn a_client_that_closes_its_half_leaves_the_host_that_its_session_comes_to_too() {
+async fn client_half_close_is_forwarded_again_after_failover() {
     let mut stage = Stage::set().await;
     drop(stage.frames);
     assert!(stage.call.ended().await);
@@ -73,28 +73,28 @@ async fn a_client_that_closes_its_half_leaves_the_host_that_its_session_comes_to
 }
 
 #[tokio::test]
-async fn a_client_whose_connection_breaks_is_cut_off() {
+async fn broken_client_connection_resets_the_host_stream() {
     let mut stage = Stage::set().await;
     stage.connection.abort();
     assert!(!stage.call.ended().await);
 }
 
 #[tokio::test]
-async fn a_client_that_cancels_is_cut_off() {
+async fn client_cancellation_resets_the_host_stream() {
     let mut stage = Stage::set().await;
     stage.cancel.cancel();
     assert!(!stage.call.ended().await);
 }
 
 #[tokio::test]
-async fn a_session_is_cut_off_by_its_gateways_end() {
+async fn gateway_shutdown_resets_the_host_stream() {
     let mut stage = Stage::set().await;
     stage.front.stop.cancel();
     assert!(!stage.call.ended().await);
 }
 
 #[tokio::test]
-async fn a_session_that_goes_on_elsewhere_does_not_leave_where_it_was() {
+async fn failover_resets_the_stream_to_the_old_host() {
     let mut stage = Stage::set().await;
     stage.call.follow(&stage.hosts[1]).await;
     welcome(&mut stage.hosts[1]).await;

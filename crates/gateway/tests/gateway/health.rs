@@ -20,7 +20,7 @@ async fn next(statuses: &mut Streaming<HealthCheckResponse>) -> ServingStatus {
 }
 
 #[tokio::test]
-async fn a_gateway_lives_from_the_start_and_is_ready_once_a_host_has_answered() {
+async fn gateway_is_live_at_once_and_ready_after_getting_the_cluster_table() {
     let front = Front::start_unanswered(Vec::new(), GatewayOptions::default()).await;
     let mut health = HealthClient::new(front.channel().await);
     assert_eq!(next(&mut watch(&mut health, "live").await).await, ServingStatus::Serving);

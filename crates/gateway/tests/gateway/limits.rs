@@ -10,7 +10,7 @@ use crate::front::{Front, signed_request};
 use crate::in_time;
 
 #[tokio::test]
-async fn limits_are_told_to_every_participant_without_a_host() {
+async fn get_limits_needs_a_token_but_no_host() {
     let nobody = "127.0.0.1:1".to_owned();
     let front = Front::start(vec![nobody], GatewayOptions::default()).await;
     let mut sessions = SessionServiceClient::new(front.channel().await);

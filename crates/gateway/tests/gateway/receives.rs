@@ -34,7 +34,7 @@ async fn after_a_loss(take: bool) -> Result<u64, Option<ErrorReason>> {
 }
 
 #[tokio::test]
-async fn what_was_taken_at_most_once_is_not_asked_for_again() {
+async fn at_most_once_receive_is_not_retried_after_a_lost_response() {
     assert_eq!(after_a_loss(false).await, Ok(7), "the leases are still there");
     assert_eq!(after_a_loss(true).await, Err(Some(ErrorReason::OutcomeUnknown)), "a second batch would be taken");
 }

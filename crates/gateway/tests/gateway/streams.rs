@@ -71,7 +71,7 @@ async fn end<T: std::fmt::Debug>(stream: &mut Streaming<T>) -> Status {
 }
 
 #[tokio::test]
-async fn a_stream_goes_on_at_the_next_leader_behind_what_the_client_was_given() {
+async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
     let mut stage = Stage::set().await;
     let mut stream = stage.follow(3).await;
     let mut first = stage.hosts[0].call().await;
@@ -108,7 +108,7 @@ async fn a_stream_goes_on_at_the_next_leader_behind_what_the_client_was_given() 
 }
 
 #[tokio::test]
-async fn a_stream_that_was_given_nothing_is_asked_for_as_the_client_asked() {
+async fn stream_without_elements_is_reopened_with_the_original_request() {
     let mut stage = Stage::set().await;
     let mut stream = stage.follow(3).await;
     let [first_host, second_host, _] = &mut stage.hosts;
@@ -122,7 +122,7 @@ async fn a_stream_that_was_given_nothing_is_asked_for_as_the_client_asked() {
 }
 
 #[tokio::test]
-async fn a_stream_without_a_cursor_is_begun_anew() {
+async fn stream_without_a_cursor_restarts_after_failover() {
     let mut stage = Stage::set().await;
     let request = ReceiveEphemeralRequest { parent: "rooms/lab".to_owned(), participant_uid: "uid".to_owned() };
     let mut messaging = stage.messaging().await;
@@ -143,7 +143,7 @@ async fn a_stream_without_a_cursor_is_begun_anew() {
 }
 
 #[tokio::test]
-async fn a_consumer_begins_anew_as_who_it_was_when_its_host_is_lost() {
+async fn consumer_keeps_its_stream_id_after_failover() {
     let mut stage = Stage::set().await;
     let request = ConsumeItemsRequest {
         parent: "rooms/lab/queues/jobs".to_owned(),
@@ -237,7 +237,7 @@ async fn stopping_gateway_reports_no_disconnect() {
 }
 
 #[tokio::test]
-async fn a_document_that_was_deleted_with_its_host_is_not_made_again() {
+async fn document_deleted_during_failover_is_not_recreated() {
     let mut stage = Stage::set().await;
     let request = OpenDocumentRequest { name: "rooms/lab/documents/notes".to_owned(), ..Default::default() };
     let mut documents = DocumentServiceClient::new(stage.front.channel().await);
@@ -258,7 +258,7 @@ async fn a_document_that_was_deleted_with_its_host_is_not_made_again() {
 }
 
 #[tokio::test]
-async fn a_hosts_refusal_is_the_clients() {
+async fn host_error_on_a_stream_is_forwarded_to_the_client() {
     let mut stage = Stage::set().await;
     let refusal = || Status::from(ApiError::new(ErrorReason::RoomNotFound, "the room does not exist"));
     let mut stream = stage.follow(0).await;
@@ -275,7 +275,7 @@ async fn a_hosts_refusal_is_the_clients() {
 }
 
 #[tokio::test]
-async fn bad_requests_are_refused_without_a_host() {
+async fn invalid_stream_requests_are_rejected_by_the_gateway() {
     let stage = Stage::set().await;
     for (parent, reason) in [("", ErrorReason::NameInvalid), ("rooms/No Room", ErrorReason::NameInvalid)] {
         let request = FollowMessagesRequest { parent: parent.to_owned(), after_revision: 0 };
@@ -286,7 +286,7 @@ async fn bad_requests_are_refused_without_a_host() {
 }
 
 #[tokio::test]
-async fn a_host_that_hangs_is_left_when_another_leads() {
+async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
     let mut stage = Stage::set().await;
     stage.front.announce(0, 1);
     let mut stream = stage.follow(0).await;
@@ -339,7 +339,7 @@ async fn a_client_that_leaves_ends_the_stream_at_the_host() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_stops_its_host_and_nobody_else() {
+async fn slow_client_applies_backpressure_only_to_its_own_stream() {
     const ELEMENTS: u64 = 1_000;
     const ELEMENT_BYTES: usize = 64 << 10;
     /// Generous upper bound on the elements that fit in the windows and buffers of two connections.
@@ -375,7 +375,7 @@ async fn a_client_that_does_not_read_stops_its_host_and_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_stopping_gateway_ends_streams_with_a_time_to_come_back() {
+async fn stopping_gateway_ends_streams_with_a_retry_delay() {
     let mut stage = Stage::set().await;
     let mut stream = stage.follow(0).await;
     let mut call = stage.hosts[0].call().await;
@@ -391,7 +391,7 @@ async fn a_stopping_gateway_ends_streams_with_a_time_to_come_back() {
 }
 
 #[tokio::test]
-async fn streams_have_a_bound_of_their_own() {
+async fn server_streams_have_a_separate_concurrency_limit() {
     let mut stage = Stage::with(GatewayOptions { max_streams: 2, max_calls: 1, ..Default::default() }).await;
     let mut open = Vec::new();
     for _ in 0..2 {

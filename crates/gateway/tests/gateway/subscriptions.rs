@@ -134,7 +134,7 @@ fn failed(reply_to: u64, subscription: u64, reason: ErrorReason) -> ServerFrame 
 }
 
 #[tokio::test]
-async fn what_stands_is_told_to_the_next_leader_before_what_is_owed() {
+async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     let mut stage = Stage::set().await;
     let attached = || Said::AttachParticipant(Box::default());
     stage.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached()).await;
@@ -167,7 +167,7 @@ async fn what_stands_is_told_to_the_next_leader_before_what_is_owed() {
 }
 
 #[tokio::test]
-async fn a_subscription_that_was_ended_before_it_began_is_ended_at_the_next_leader_too() {
+async fn unsubscribe_before_the_reply_is_resent_to_the_next_leader() {
     let mut stage = Stage::set().await;
     stage.ask(1, 1, Asked::Subscribe(to_messages(0))).await;
     stage.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
@@ -186,7 +186,7 @@ async fn a_subscription_that_was_ended_before_it_began_is_ended_at_the_next_lead
 }
 
 #[tokio::test]
-async fn what_a_client_brings_from_another_gateway_stands_here() {
+async fn subscription_restored_by_the_client_survives_failover() {
     let mut stage = Stage::set().await;
     stage.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
     stage.ask(0, 1, Asked::Subscribe(to_document(4))).await;
@@ -197,7 +197,7 @@ async fn what_a_client_brings_from_another_gateway_stands_here() {
 }
 
 #[tokio::test]
-async fn a_subscription_goes_on_through_every_change_of_hosts() {
+async fn subscription_survives_repeated_failovers() {
     let mut stage = Stage::set().await;
     stage.subscribe(1, 1, to_document(0)).await;
     for (change, host) in [1, 2, 0, 1].into_iter().enumerate() {
@@ -210,7 +210,7 @@ async fn a_subscription_goes_on_through_every_change_of_hosts() {
 }
 
 #[tokio::test]
-async fn credit_survives_every_change_of_hosts() {
+async fn subscription_credit_survives_repeated_failovers() {
     let mut stage = Stage::set().await;
     stage.subscribe(1, 1, to_queue(0, 0)).await;
     stage.subscribe(2, 2, to_queue(0, 4)).await;
@@ -239,7 +239,7 @@ async fn credit_survives_every_change_of_hosts() {
 }
 
 #[tokio::test]
-async fn credit_given_before_the_answer_is_given_behind_the_question_again() {
+async fn credit_for_an_unanswered_subscribe_is_resent_after_it() {
     let mut stage = Stage::set().await;
     stage.ask(1, 1, Asked::Subscribe(to_queue(0, 0))).await;
     stage.ask(0, 1, credit(5)).await;
@@ -256,7 +256,7 @@ async fn credit_given_before_the_answer_is_given_behind_the_question_again() {
 }
 
 #[tokio::test]
-async fn what_ended_or_failed_does_not_stand_up_again() {
+async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
     let mut stage = Stage::set().await;
     stage.subscribe(1, 1, to_document(0)).await;
     stage.subscribe(2, 2, to_messages(0)).await;
@@ -280,7 +280,7 @@ async fn what_ended_or_failed_does_not_stand_up_again() {
 }
 
 #[tokio::test]
-async fn a_participant_that_is_not_attached_again_is_told_of_and_forgotten() {
+async fn failed_participant_reattachment_is_reported_and_not_retried() {
     let mut stage = Stage::set().await;
     let attached = Said::AttachParticipant(Box::default());
     stage.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
@@ -296,7 +296,7 @@ async fn a_participant_that_is_not_attached_again_is_told_of_and_forgotten() {
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]
-async fn a_subscription_that_was_too_large_to_keep_is_said_to_have_ended() {
+async fn subscription_too_large_to_retain_is_reported_as_ended_on_failover() {
     let mut stage = Stage::set().await;
     let large = |subscription: u64| {
         let state_vector = Bytes::from(vec![subscription as u8; LARGE_BYTES]);

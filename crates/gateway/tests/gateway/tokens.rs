@@ -53,7 +53,7 @@ async fn stage() -> (ScriptedHost, Front) {
 }
 
 #[tokio::test]
-async fn a_session_ends_with_its_token_and_may_be_resumed_with_another() {
+async fn token_expiry_ends_a_session_and_returns_a_resume_token() {
     let (mut host, front) = stage().await;
     let frames = tokio_stream::once(hello()).chain(tokio_stream::pending());
     let mut service = SessionServiceClient::new(front.channel().await);
@@ -66,7 +66,7 @@ async fn a_session_ends_with_its_token_and_may_be_resumed_with_another() {
 }
 
 #[tokio::test]
-async fn a_server_stream_ends_with_its_token() {
+async fn server_stream_ends_when_its_token_expires() {
     let (mut host, front) = stage().await;
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
     let mut service = MessagingServiceClient::new(front.channel().await);
@@ -77,7 +77,7 @@ async fn a_server_stream_ends_with_its_token() {
 }
 
 #[tokio::test]
-async fn an_editors_document_is_closed_with_its_token() {
+async fn editor_socket_is_closed_when_its_token_expires() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", short())).await;
     let _call = open(&mut host, &mut editor).await;
@@ -105,7 +105,7 @@ async fn until_opened(host: &mut ScriptedHost) -> Call {
 }
 
 #[tokio::test]
-async fn an_editor_of_hocuspocus_is_sent_for_a_newer_token() {
+async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
     let (mut host, front) = stage().await;
     let (mut editor, _call) = with_hocuspocus(&mut host, &front, &short()).await;
     assert_eq!(closed(&mut editor).await, 4401, "it looks for one only when a socket opens");
@@ -113,7 +113,7 @@ async fn an_editor_of_hocuspocus_is_sent_for_a_newer_token() {
 
 /// Provider version 2 never reconnects after close code 4401, so it gets 4205 instead.
 #[tokio::test]
-async fn an_early_provider_of_hocuspocus_reconnects_when_its_token_ends() {
+async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_early_token(&short()))).await;
@@ -138,7 +138,7 @@ async fn a_newer_token_keeps_a_document_open() {
 }
 
 #[tokio::test]
-async fn a_newer_token_that_allows_something_else_opens_anew() {
+async fn renewed_token_with_different_claims_closes_the_socket() {
     let (mut host, front) = stage().await;
     let (mut editor, _call) = with_hocuspocus(&mut host, &front, &token()).await;
     say(&mut editor, &named("a", &websockets::with_token(&of_another()))).await;
@@ -146,7 +146,7 @@ async fn a_newer_token_that_allows_something_else_opens_anew() {
 }
 
 #[tokio::test]
-async fn a_good_token_behind_a_refused_one_opens_what_was_asked_for() {
+async fn valid_token_after_a_rejected_token_opens_the_document() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_token("nonsense"))).await;

@@ -52,7 +52,7 @@ fn unchunked(mut body: &[u8]) -> Vec<u8> {
 const CALL: &str = "POST /conclave.v1.RoomService/GetRoom HTTP/1.1\r\ncontent-type: application/grpc-web+proto\r\n";
 
 #[tokio::test]
-async fn a_browser_calls_over_http_1() {
+async fn grpc_web_call_succeeds_over_http_1() {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let request = framed(&GetRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() });
@@ -75,7 +75,7 @@ async fn a_browser_calls_over_http_1() {
 }
 
 #[tokio::test]
-async fn what_a_browser_may_not_do_is_said_in_its_way() {
+async fn grpc_web_reports_errors_and_answers_cors_preflight() {
     let front = Front::start(vec!["127.0.0.1:1".to_owned()], GatewayOptions::default()).await;
     let (head, _) = exchange(&front, CALL, &[0; 5]).await;
     assert!(head.starts_with("http/1.1 200") && head.contains("grpc-status: 16"), "no token: {head}");

@@ -96,7 +96,7 @@ async fn stage() -> (ScriptedHost, Front) {
 }
 
 #[tokio::test]
-async fn an_edit_is_pushed_and_answered_for() {
+async fn edit_is_pushed_to_the_host_and_a_rejection_reaches_the_editor() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let mut call = open(&mut host, &mut editor).await;
@@ -118,7 +118,7 @@ async fn an_edit_is_pushed_and_answered_for() {
 }
 
 #[tokio::test]
-async fn a_large_document_comes_in_messages_that_a_slow_line_carries() {
+async fn large_document_is_sent_to_the_editor_in_small_messages() {
     const PART: usize = 256 << 10;
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
@@ -149,7 +149,7 @@ async fn a_large_document_comes_in_messages_that_a_slow_line_carries() {
 }
 
 #[tokio::test]
-async fn what_may_not_be_opened_is_closed_with_its_code() {
+async fn bad_token_or_name_closes_the_socket_with_the_matching_code() {
     let (_host, front) = stage().await;
     let (good, over) = (token(), signed(6, Duration::ZERO));
     let cases = [
@@ -168,7 +168,7 @@ async fn what_may_not_be_opened_is_closed_with_its_code() {
 }
 
 #[tokio::test]
-async fn a_refused_editor_is_told_at_once_and_closed_later() {
+async fn rejected_editor_gets_the_reason_at_once_and_is_closed_later() {
     let (_host, front) = stage().await;
     let opened = Instant::now();
     let mut editor = connect(&front, "/yjs/lab/notes?token=nonsense").await;
@@ -182,7 +182,7 @@ async fn a_refused_editor_is_told_at_once_and_closed_later() {
 }
 
 #[tokio::test]
-async fn what_is_no_message_closes() {
+async fn malformed_message_closes_the_socket() {
     let (_host, front) = stage().await;
     let path = format!("/yjs/lab/notes/a?token={}", token());
     let messages = [Message::text("hello"), Message::binary(vec![77]), Message::binary(vec![0, 2, 200, 1])];
@@ -194,7 +194,7 @@ async fn what_is_no_message_closes() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_too_large_closes_for_good() {
+async fn oversized_message_closes_the_socket_with_4413() {
     let (_host, front) = stage().await;
     let path = format!("/yjs/lab/notes/a?token={}", token());
     let (mut writing, reading) = connect(&front, &path).await.split();
@@ -204,7 +204,7 @@ async fn a_message_that_is_too_large_closes_for_good() {
 }
 
 #[tokio::test]
-async fn large_messages_are_taken_behind_a_good_token_only() {
+async fn large_messages_are_accepted_only_after_a_valid_token() {
     const LARGE: usize = 129 << 10;
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
@@ -224,7 +224,7 @@ async fn large_messages_are_taken_behind_a_good_token_only() {
 }
 
 #[tokio::test]
-async fn a_document_that_is_not_there_and_a_host_that_says_no_close_with_their_codes() {
+async fn missing_document_and_host_errors_map_to_close_codes() {
     let (mut host, front) = stage().await;
     let path = format!("/yjs/lab/notes/a?create=false&token={}", token());
     let mut editor = connect(&front, &path).await;
@@ -260,7 +260,7 @@ async fn an_editor_keeps_its_socket_while_its_host_is_lost() {
 }
 
 #[tokio::test]
-async fn a_stopping_gateway_sends_editors_away_for_a_moment() {
+async fn stopping_gateway_closes_sockets_with_the_restart_code() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let _call = open(&mut host, &mut editor).await;
@@ -285,7 +285,7 @@ pub fn with_token(token: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn early_providers_of_hocuspocus_are_not_sent_a_close_that_they_do_not_know() {
+async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
     let (mut host, front) = stage().await;
     for (token, kind) in [(with_early_token(&token()), 2), (with_token(&token()), 7)] {
         let mut editor = connect(&front, "/hocuspocus/lab").await;
@@ -299,7 +299,7 @@ async fn early_providers_of_hocuspocus_are_not_sent_a_close_that_they_do_not_kno
 
 /// Provider version 2 sends nothing when it closes a document, and later reopens it on the same socket.
 #[tokio::test]
-async fn a_document_that_is_opened_anew_is_told_what_it_missed() {
+async fn reopened_document_resubscribes_with_its_new_state_vector() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     let token = with_early_token(&token());
@@ -318,7 +318,7 @@ async fn a_document_that_is_opened_anew_is_told_what_it_missed() {
 }
 
 #[tokio::test]
-async fn an_editor_of_hocuspocus_hears_the_room_while_its_own_updates_wait() {
+async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
     /// More updates than the in-flight limit and all buffers can hold.
     const UPDATES: usize = 20_000;
     let (mut host, front) = stage().await;
@@ -356,7 +356,7 @@ async fn an_editor_of_hocuspocus_hears_the_room_while_its_own_updates_wait() {
 }
 
 #[tokio::test]
-async fn documents_of_hocuspocus_share_a_socket_and_answer_for_themselves() {
+async fn hocuspocus_documents_on_one_socket_are_authorized_independently() {
     let (mut host, front) = stage().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("notes/a", &with_token(&token()))).await;

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_that_the_peer_cancels_does_not_look_ended() {
+    async fn stream_cancelled_by_peer_yields_an_error() {
         assert_eq!(seen(Some(Code::Cancelled)).await, Some(Code::Unavailable));
         assert_eq!(seen(Some(Code::Internal)).await, Some(Code::Internal));
         assert_eq!(seen(None).await, None);

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn updates_in_flight_carry_those_that_follow() {
+    fn update_may_depend_on_updates_still_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 3)]), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 3, 5), &tables), Verdict::Propose);
         assert_eq!(judge(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_document_takes_its_first_updates_at_once() {
+    fn missing_document_admits_updates_that_start_at_clock_zero() {
         let (tables, mut admitted) = (Tables::default(), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_everything_is_proposed_until_the_tables_know_again() {
+    fn after_a_failure_all_updates_are_proposed_until_none_is_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_look_sees_what_an_earlier_leader_committed() {
+    fn refresh_sees_updates_committed_by_an_earlier_leader() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(judge(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn another_document_at_the_path_is_judged_by_apply_until_the_tables_know_it() {
+    fn replacing_the_document_skips_gap_checks_until_no_update_is_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 9, 10), &tables), Verdict::Propose);
         tables.document.set(Some(DocumentNumber(2)));
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_counts_what_is_in_flight_and_forgets_what_compaction_freed() {
+    fn size_limit_includes_in_flight_updates_and_excludes_compacted_bytes() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         tables.bytes.set(MAX_DOCUMENT_BYTES - 20);
         assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_document_takes_what_it_holds_and_deletions_up_to_their_allowance() {
+    fn full_document_accepts_known_updates_and_limited_deletions() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
         tables.bytes.set(MAX_DOCUMENT_BYTES);
         let deletion = UpdateClocks { deletes: true, ..UpdateClocks::default() };
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_of_updates_that_are_refused_are_forgotten_too() {
+    fn refused_updates_count_toward_the_clock_cache_limit() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         for client in 2..=MAX_CLOCKS as u64 + 1 {
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_with_very_many_clients_is_left_to_apply() {
+    fn gap_check_is_skipped_when_a_document_has_too_many_clients() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         for client in 0..=MAX_CLOCKS as u64 {
             assert_eq!(judge(&mut admitted, &adds(client, 0, 1), &tables), Verdict::Propose);
@@ -418,7 +418,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_is_refused_that_apply_would_take(steps in steps()) {
+        fn admission_never_refuses_an_update_that_apply_would_accept(steps in steps()) {
             let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
             let mut in_flight: VecDeque<UpdateClocks> = VecDeque::new();
             for step in steps {

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_begins_with_the_first_edit_after_a_version() {
+    fn autosave_interval_starts_at_the_first_edit_after_a_version() {
         let edited = Edited::default();
         assert_eq!(edited.earliest(), None);
         edited.note(&[updated(1, 10), updated(2, 11), updated(1, 12), Effect::RoomDeleted { room: ROOM }]);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_noted_is_bounded() {
+    fn number_of_tracked_documents_is_limited() {
         let edited = Edited::default();
         (0..MAX_EDITED as u32 + 3).for_each(|document| edited.note(&[updated(document, 1)]));
         assert_eq!(edited.take_until(Timestamp(1)).len(), 3);

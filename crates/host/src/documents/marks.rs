@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_is_looked_at_once_enough_has_come_since_the_last_look() {
+    fn document_is_marked_for_compaction_after_enough_updates_or_bytes() {
         let marks = Marks::default();
         for _ in 1..LOOK_UPDATES {
             marks.mark(&[updated(1, 1), updated(2, 1)]);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_dropped_is_said_once() {
+    fn several_deletions_request_one_sweep() {
         let marks = Marks::default();
         marks.mark(&[Effect::DocumentDropped { room: ROOM, document: DocumentNumber(1) }]);
         marks.mark(&[Effect::RoomDeleted { room: ROOM }]);

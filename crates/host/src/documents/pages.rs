@@ -135,7 +135,7 @@ mod tests {
     const REVISION: Revision = Revision(7);
 
     #[test]
-    fn pages_one_behind_the_other_are_the_json() {
+    fn concatenated_pages_equal_the_whole_json() {
         let json = format!("{{\"text\":\"{}\"}}", "é🌍".repeat(1_000));
         let (mut read, mut token, mut pages) = (String::new(), String::new(), 0);
         loop {
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn one_answer_leaves_room_for_the_rest_of_a_message_of_4_mib() {
+    fn json_in_one_response_is_limited_to_max_json_bytes() {
         let cut = |bytes: usize| Part::Whole.cut(&"x".repeat(bytes), REVISION);
         assert_eq!(cut(MAX_JSON_BYTES).unwrap().next_page_token, "");
         let fault = cut(MAX_JSON_BYTES + 1).unwrap_err();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_answer_returned_is_no_token() {
+    fn invalid_page_size_or_token_is_rejected() {
         let refused =
             |bytes, token| Part::parse(bytes, token).and_then(|part| part.cut("\"é\"", REVISION)).unwrap_err();
         assert_eq!(refused(1_023, "").metadata["field"], "page_bytes");

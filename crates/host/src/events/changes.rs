@@ -169,7 +169,7 @@ pub mod tests {
     use super::*;
 
     #[test]
-    fn a_queue_that_is_gone_is_told_as_that() {
+    fn queue_deletion_event_has_the_deleted_flag() {
         let deleted = ChangeKind::QueueDeleted { queue: "jobs".parse().expect("a name") };
         let event = small(Revision(3), None, None, &deleted).expect("an event");
         let mut batch = conclave_proto::events::EventBatch::default();

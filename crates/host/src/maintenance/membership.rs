@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_never_gets_there_keeps_nobody_waiting() {
+    fn stuck_membership_change_does_not_starve_other_groups() {
         let mut turns = Turns::default();
         let start = Instant::now();
         let all = || (0..4).map(ShardId);

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_names_five_replicas_and_counts_the_others() {
+    fn not_ready_message_lists_five_replicas_and_counts_the_rest() {
         let missing = at_start(&host(&[None, None, None, None, None])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3");
         let missing = at_start(&host(&vec![None; 129])).expect("not ready");
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_stays_ready_during_a_lapse_that_is_shorter_than_the_grace() {
+    fn host_stays_ready_if_a_replica_recovers_within_the_grace_period() {
         let lapses = [
             ReplicaView { hears_majority: false, ..CAUGHT_UP },
             ReplicaView { entries_behind: Some(100_000), ..CAUGHT_UP },
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_takes_no_writes_for_long_makes_the_host_unready() {
+    fn long_write_stall_makes_the_host_unready() {
         let (met_at, _) = decide(&host(&[]), &MetAt::new(), START);
         let stalled = HostView { takes_writes: false, ..host(&[]) };
         assert_eq!(decide(&stalled, &met_at, START + LATELY / 2).1, None);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_replaces_another_gets_no_grace() {
+    fn replacement_replica_gets_no_readiness_grace_period() {
         let (met_at, _) = decide(&host(&[Some(CAUGHT_UP)]), &MetAt::new(), START);
         let replaced = BTreeMap::from([((GroupId::META, ReplicaId(8)), None)]);
         let view = HostView { replicas: Some(replaced), takes_writes: true };

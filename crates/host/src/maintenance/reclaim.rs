@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_store_is_asked_less_often() {
+    fn large_store_is_reclaimed_less_often() {
         assert_eq!(pause_after(100 << 20), PAUSE);
         assert_eq!(pause_after(10 << 30), Duration::from_secs(2_560));
     }

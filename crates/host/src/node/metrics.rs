@@ -109,7 +109,7 @@ mod tests {
     use crate::queues::counts::{Takers, Tally};
 
     #[test]
-    fn what_the_host_knows_shows() {
+    fn host_status_is_exported_as_metrics() {
         let replica = |shard, leading, stopped: Option<&str>| ShardStatus {
             shard,
             leading,

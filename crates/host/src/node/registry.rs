@@ -46,7 +46,7 @@ mod tests {
     use conclave_storage::MemoryEngine;
 
     #[test]
-    fn what_was_recorded_is_found_again_after_a_crash() {
+    fn recorded_replicas_survive_a_crash() {
         let engine = MemoryEngine::new();
         for (shard, replica) in [(0, 7), (300, 1_000)] {
             record(&engine, ShardId(shard), ReplicaId(replica)).expect("recorded");

@@ -99,14 +99,14 @@ mod tests {
     const START: Timestamp = Timestamp(1_000_000);
 
     #[test]
-    fn a_lease_is_over_after_its_length_and_not_before() {
+    fn presence_lease_expires_after_its_length_and_not_before() {
         let lease = Lease::new(LENGTH_MS, START);
         assert!(!lease.is_over(START.plus_ms(LENGTH_MS)));
         assert!(lease.is_over(START.plus_ms(LENGTH_MS + RENEWAL_GRAIN_MS)));
     }
 
     #[test]
-    fn a_lease_that_is_over_is_not_renewed() {
+    fn expired_presence_lease_cannot_be_renewed() {
         let lease = Lease::new(LENGTH_MS, START);
         let late = START.plus_ms(LENGTH_MS + RENEWAL_GRAIN_MS);
         lease.renew(late);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn renewals_in_quick_succession_shorten_no_lease() {
+    fn coalesced_renewals_do_not_shorten_the_lease() {
         let lease = Lease::new(LENGTH_MS, START);
         let mut last = START;
         for ms in (0..1_000).step_by(7) {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_held_lease_runs_from_its_release() {
+    fn held_lease_starts_to_expire_only_after_release() {
         let lease = Lease::new(LENGTH_MS, START);
         lease.hold();
         let released = START.plus_ms(60_000);

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_shows_whose_it_is() {
+    fn participant_name_must_start_with_the_token_identity() {
         for (asked_for, name) in [("", "ada"), ("ada", "ada"), ("ada#phone", "ada#phone"), ("ada#a#b", "ada#a#b")] {
             let read = attaching(&claims(Role::User), None, asked(asked_for)).expect("a good name");
             assert_eq!(read.name.as_str(), name);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_its_limit_is_named() {
+    fn oversized_attach_field_is_named_in_the_error() {
         let limits = [
             (asked("ada"), None),
             (v1::AttachParticipantRequest { role: "x".repeat(64), ..asked("") }, Some("role")),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn uids_survive_their_text_and_belong_to_calls() {
+    fn uid_round_trips_as_text_and_is_rejected_in_a_session() {
         let one = ParticipantUid([7; 16]);
         assert_eq!(uid("uid", &uid_text(one)).expect("a uid"), Some(one));
         assert_eq!(uid("uid", "").expect("none"), None);

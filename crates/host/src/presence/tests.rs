@@ -72,7 +72,7 @@ fn told(watcher: &mut Listening) -> Vec<(Told, String)> {
 }
 
 #[test]
-fn frames_of_its_session_keep_a_participant() {
+fn session_frames_renew_the_participants_lease() {
     let (clock, presence) = presence();
     attach(&presence, "ada", Some(ADA));
     attach(&presence, "bob", Some(BOB));
@@ -89,7 +89,7 @@ fn frames_of_its_session_keep_a_participant() {
 }
 
 #[test]
-fn watchers_are_told_and_the_one_who_did_it_is_not() {
+fn presence_change_reaches_all_watchers_except_its_author() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     let (mut own, mut other) = (watch(&hub, Listener::Session(ADA)), watch(&hub, Listener::Session(BOB)));
@@ -103,7 +103,7 @@ fn watchers_are_told_and_the_one_who_did_it_is_not() {
 }
 
 #[test]
-fn a_new_watcher_is_shown_what_was_told_and_what_its_own_session_did() {
+fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     attach(&presence, "eve", None);
@@ -122,7 +122,7 @@ fn a_new_watcher_is_shown_what_was_told_and_what_its_own_session_did() {
 }
 
 #[test]
-fn nothing_is_due_where_nobody_is() {
+fn empty_room_has_no_presence_deadline() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     assert_eq!(presence.publish_due(&hub), None);
@@ -141,7 +141,7 @@ fn nothing_is_due_where_nobody_is() {
 }
 
 #[test]
-fn the_task_is_woken_for_what_is_due_before_it_knows() {
+fn presence_task_is_woken_when_work_is_due_before_its_deadline() {
     let (clock, presence) = presence();
     let is_woken = |presence: &Presence| {
         use futures::FutureExt;
@@ -160,7 +160,7 @@ fn the_task_is_woken_for_what_is_due_before_it_knows() {
 }
 
 #[test]
-fn a_held_participant_stays_until_its_lease_after_the_release() {
+fn held_participant_expires_one_lease_after_release() {
     let (clock, presence) = presence();
     let ada = attach(&presence, "ada", None);
     let uid = uid("uid", &ada.uid).expect("a uid").expect("a uid");
@@ -180,7 +180,7 @@ fn a_held_participant_stays_until_its_lease_after_the_release() {
 }
 
 #[test]
-fn a_list_is_in_pages_by_name() {
+fn participants_are_listed_in_pages_ordered_by_name() {
     let (_, presence) = presence();
     for name in ["eve", "ada", "dan", "bob", "cat"] {
         attach(&presence, name, None);
@@ -235,7 +235,7 @@ fn a_page_of_large_participants_stays_below_4_mib() {
 }
 
 #[test]
-fn names_resolve_to_those_who_are_here() {
+fn resolve_separates_attached_names_from_missing_ones() {
     let (_, presence) = presence();
     attach(&presence, "ada", Some(ADA));
     attach(&presence, "bob", None);
@@ -247,7 +247,7 @@ fn names_resolve_to_those_who_are_here() {
 }
 
 #[test]
-fn requests_of_another_room_and_of_strangers_change_nothing() {
+fn detach_for_another_room_or_by_a_non_owner_is_refused() {
     let (_, presence) = presence();
     let ada = attach(&presence, "ada", Some(ADA));
     let detach = |identity: &str, session, request| {

@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_says_it_is_json_is_one_json_value() {
+    fn body_with_json_content_type_must_be_one_valid_json_value() {
         let nested = |depth: usize| ["[".repeat(depth), "]".repeat(depth)].concat();
         let values = ["null", " {\"a\": [1, \"\\\"]\"]} ", "1e999", "\"[[[\"", &nested(128)].map(str::to_owned);
         let wide = format!("[{}[]]", "[\"]\"],{},".repeat(1_000));

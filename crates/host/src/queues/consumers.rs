@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_stream_ends_the_one_before_and_waits_until_it_takes_no_more() {
+    fn newer_stream_supersedes_the_older_and_waits_until_it_stops_leasing() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "1");
         let takes = first.alone().now_or_never().expect("nobody was before");

@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_survives_as_a_token() {
+    fn queue_position_round_trips_through_a_page_token() {
         for bytes in [&[][..], &[0, 255, 16]] {
             assert_eq!(position(&token(bytes)), Some(bytes.to_vec()));
         }

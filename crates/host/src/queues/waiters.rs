@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_woken_for_nothing_keeps_its_place() {
+    fn waiter_that_finds_no_items_keeps_its_position() {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wake_that_left_nothing_is_used_up() {
+    fn wakeup_is_not_passed_on_when_the_queue_is_empty() {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_some_wakes_the_next() {
+    fn next_waiter_is_woken_when_items_remain() {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_full_is_woken_when_its_consumer_holds_less() {
+    fn full_consumer_is_woken_when_it_holds_fewer_deliveries() {
         let waiters = Waiters::default();
         let mut full = waiters.while_full(room(), &queue(), "worker");
         assert!(full.freed().now_or_never().is_none());
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn all_who_wait_in_a_room_that_is_gone_are_woken() {
+    fn deleting_a_room_wakes_all_its_waiters() {
         let waiters = Waiters::default();
         let elsewhere = RoomUid { number: RoomNumber(2), ..room() };
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_queue_the_full_are_woken_alone_and_everybody_once_it_is_gone() {
+    fn wake_consumers_wakes_only_full_consumers_and_wake_queue_wakes_all() {
         let waiters = Waiters::default();
         let other: QueueName = "other".parse().expect("a valid name");
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_first_looks_for_those_behind() {
+    fn waiter_that_leaves_without_checking_the_queue_wakes_the_next() {
         let waiters = Waiters::default();
         let first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_counts_once_however_often_it_is_woken() {
+    fn waiter_is_counted_once_however_often_it_is_woken() {
         let waiters = Waiters::default();
         let mut place = waiters.join(room(), &queue());
         let full = waiters.while_full(room(), &queue(), "worker");

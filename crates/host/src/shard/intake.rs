@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_that_keeps_up_slows_nobody() {
+    fn writes_are_not_delayed_without_store_pressure() {
         assert_eq!(wait_for(64 << 20, 0.0), Duration::ZERO);
     }
 

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_behind_never_goes_below_what_is_applied() {
+    fn leader_clock_never_starts_before_the_applied_timestamp() {
         let mut clock = LeaderClock::start(Timestamp(9_000_000), Timestamp(1_000_000), Timestamp(1_000_000), secs(0));
         assert_eq!(clock.stamp(secs(0), Timestamp(1_000_000)), Timestamp(9_000_000));
     }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_monotonic_reading_from_before_is_ignored() {
+    fn outdated_monotonic_reading_does_not_move_the_clock() {
         let start = Timestamp(1_000_000);
         let mut clock = LeaderClock::start(Timestamp(0), start, start, secs(10));
         let first = clock.stamp(secs(20), start.plus_ms(10_000));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_hours_behind_what_was_applied_does_not_count_while_there_is_another() {
+    fn median_ignores_a_clock_hours_behind_unless_all_are() {
         let (now, applied) = (Timestamp(10 * HOUR_MS), Timestamp(10 * HOUR_MS - 8_000));
         let behind = Timestamp(8 * HOUR_MS);
         assert_eq!(lower_median(applied, now, [behind]), now);

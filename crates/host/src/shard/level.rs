@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn host_proposes_by_no_rules_that_it_does_not_understand() {
+    fn feature_level_is_capped_at_the_latest_that_the_host_supports() {
         let later = FeatureLevel(FeatureLevel::LATEST.0 + 1);
         let rows = [(FeatureLevel::FIRST, FeatureLevel::FIRST), (later, FeatureLevel::LATEST)];
         for (of_cluster, expected) in rows {

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_state_counts_and_nothing_that_was_decoded_before() {
+    fn replacing_the_state_discards_the_decoded_cache() {
         let (mut ahead, mut behind) = (Replica::new(), Replica::new());
         assert_eq!((ahead.send(), ahead.send(), ahead.send()), (1, 2, 3));
         assert_eq!(behind.send(), 1);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_moves_a_deadline_tells_of_it() {
+    fn only_commands_that_change_a_deadline_notify_the_timer() {
         let mut replica = Replica::new();
         replica.send();
         assert!(!replica.machine.due_changed, "a send waits for no time");

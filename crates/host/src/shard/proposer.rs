@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_gathers_whole_proposals_up_to_its_limit() {
+    fn entry_batches_whole_proposals_up_to_its_command_limit() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
         assert!(!gathered.fills_an_entry() && !gathered.is_full());
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_larger_than_an_entry_is_one_of_its_own() {
+    fn oversized_proposal_gets_its_own_entry() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(MAX_BATCH_COMMANDS + 1));
         assert!(gathered.is_full() && gathered.next.is_none());

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stream_of_the_attachment_itself_is_not_superseded() {
+    fn stream_is_superseded_only_by_a_higher_attachment_number() {
         let streams = Streams::default();
         let stream = streams.join(SESSION, ROOM, AttachmentNumber(2));
         streams.supersede(SESSION, AttachmentNumber(2));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_attachment_leaves_for_its_session() {
+    fn leave_callback_runs_only_for_the_sessions_newest_stream() {
         let streams = Streams::default();
         let leaves = |attachment| {
             let mut left = false;

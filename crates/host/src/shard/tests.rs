@@ -82,7 +82,7 @@ async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, Unpropose
 }
 
 #[tokio::test]
-async fn a_leadership_that_could_not_be_handed_over_is_served_again() {
+async fn shard_serves_again_after_a_failed_leadership_transfer() {
     let shard = led_alone().await;
     propose_until(&shard, Result::is_ok).await;
     let refused = propose_until(&shard, |outcome| *outcome == Err(Unproposed::NotLeader));

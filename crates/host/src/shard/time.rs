@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_of_three_that_is_off_knows_it() {
+    fn only_the_outlier_of_three_clocks_is_reported_as_skewed() {
         let skewed = |wall, others: &[u64]| skewed_ms(Timestamp(0), &Fixed(wall), &Heard(others.to_vec()));
         assert_eq!(skewed(7_200_000, &[1_000, 1_100]), Some(7_198_900));
         assert_eq!(skewed(1_000, &[7_200_000, 1_100]), None);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_the_one_that_is_behind_what_was_applied_knows_it() {
+    fn of_two_clocks_the_one_behind_the_applied_time_is_reported_as_skewed() {
         let skewed = |wall, other| skewed_ms(Timestamp(8_000_000), &Fixed(wall), &Heard(vec![other]));
         assert_eq!(skewed(8_010_000, 810_000), None);
         assert_eq!(skewed(810_000, 8_010_000), Some(7_200_000));

@@ -65,7 +65,7 @@ impl Stream {
 }
 
 #[tokio::test]
-async fn viewers_see_where_others_are_until_those_leave() {
+async fn viewers_see_each_others_awareness_until_the_sender_leaves() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, caller) = cluster.with_room("lab", "ada").await;
     let (mut ada, _) = caller.viewing(&cluster, "ada").await;
@@ -92,7 +92,7 @@ async fn viewers_see_where_others_are_until_those_leave() {
 }
 
 #[tokio::test]
-async fn awareness_over_its_limit_or_of_no_document_is_refused() {
+async fn oversized_awareness_or_a_missing_document_is_refused() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, caller) = cluster.with_room("lab", "ada").await;
     let (_session, _) = caller.viewing(&cluster, "ada").await;
@@ -104,7 +104,7 @@ async fn awareness_over_its_limit_or_of_no_document_is_refused() {
 }
 
 #[tokio::test]
-async fn what_a_slow_viewer_misses_is_counted_and_the_newest_comes_again() {
+async fn slow_viewer_gets_a_dropped_count_and_the_latest_awareness() {
     // More than the channel's ring buffer and all transport buffers can hold.
     const SENT: u64 = 4_000;
     const PAYLOAD_BYTES: usize = 4 << 10;

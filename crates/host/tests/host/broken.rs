@@ -53,7 +53,7 @@ async fn stopped_reason(cluster: &Cluster, host: usize) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_follower_stops_alone_and_says_why() {
+async fn corrupt_follower_stops_and_reports_why_while_the_shard_keeps_serving() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     let broken = (leader + 1) % 3;
@@ -74,7 +74,7 @@ async fn a_broken_follower_stops_alone_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_leader_is_succeeded() {
+async fn corrupt_leader_is_replaced_by_another_replica() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     ada.send(items(JOBS, &["before"])).await.expect("served");

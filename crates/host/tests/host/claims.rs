@@ -47,7 +47,7 @@ async fn calls_without_genuine_claims_are_refused() {
 }
 
 #[tokio::test]
-async fn claims_end_with_the_participants_token() {
+async fn claims_expire_with_the_participants_token() {
     let (cluster, ada) = with_room().await;
     let ended = ada.claiming(Claims { expires: Timestamp(1_000), ..cluster.claims("ada") });
     assert_eq!(refusal(ended.get_room("lab").await), ErrorReason::TokenExpired);
@@ -55,7 +55,7 @@ async fn claims_end_with_the_participants_token() {
 }
 
 #[tokio::test]
-async fn what_claims_do_not_grant_is_refused_without_effect() {
+async fn request_outside_the_claims_is_refused_without_effect() {
     let (cluster, ada) = with_room().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let elsewhere = OpenRooms::One("office".parse().unwrap());

@@ -174,7 +174,7 @@ async fn two_clients_that_edit_at_once_converge() {
 }
 
 #[tokio::test]
-async fn whoever_has_a_document_open_gets_what_others_push() {
+async fn open_document_stream_receives_updates_pushed_by_others() {
     let (_cluster, ada) = lab().await;
     let (mut author, mut reader) = (replica(1), replica(2));
     let request = v1::OpenDocumentRequest { name: NOTES.into(), ..Default::default() };
@@ -192,7 +192,7 @@ async fn whoever_has_a_document_open_gets_what_others_push() {
 }
 
 #[tokio::test]
-async fn a_large_document_opens_in_parts() {
+async fn large_document_is_sent_in_parts_when_opened() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let text = "0123456789abcdef".repeat(25_000);

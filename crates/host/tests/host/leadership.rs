@@ -18,7 +18,7 @@ async fn resume_anywhere(cluster: &Cluster, session: &Stream, sent: u64) -> (Cal
 }
 
 #[tokio::test]
-async fn kept_outcomes_outlive_the_leader() {
+async fn stored_results_for_retries_survive_a_leader_change() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -56,7 +56,7 @@ async fn kept_outcomes_outlive_the_leader() {
 }
 
 #[tokio::test]
-async fn frames_cut_off_by_a_dying_leader_are_sent_again_without_loss_or_doubling() {
+async fn frames_resent_after_a_leader_crash_are_applied_exactly_once() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -105,7 +105,7 @@ async fn draining_hands_leadership_over_within_a_second_and_sends_streams_to_the
 }
 
 #[tokio::test]
-async fn a_leader_that_comes_back_follows_and_has_missed_nothing() {
+async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (first, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

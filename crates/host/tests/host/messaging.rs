@@ -160,7 +160,7 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 }
 
 #[tokio::test]
-async fn a_plain_stream_hears_for_the_participant_that_its_caller_attached_and_keeps_it() {
+async fn ephemeral_stream_receives_for_its_participant_and_keeps_it_attached() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let bob = ada.claiming(cluster.claims("bob"));
@@ -181,7 +181,7 @@ async fn a_plain_stream_hears_for_the_participant_that_its_caller_attached_and_k
 }
 
 #[tokio::test]
-async fn a_plain_client_posts_and_follows_and_both_say_that_it_is_durable() {
+async fn message_posted_and_followed_without_a_session_is_marked_durable() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let named = v1::PostMessageRequest { request_id: "1".into(), ..post_request("first") };
@@ -216,7 +216,7 @@ async fn a_plain_client_posts_and_follows_and_both_say_that_it_is_durable() {
 }
 
 #[tokio::test]
-async fn a_message_over_its_limit_is_refused_on_both_lanes_and_nothing_else_happens() {
+async fn oversized_durable_or_ephemeral_message_is_refused_without_effect() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let large = || Bytes::from(vec![b'x'; MAX_MESSAGE_BYTES + 1]);

@@ -209,7 +209,7 @@ async fn disappears_with_its_lease(cut: fn(Stream) -> Box<dyn Send>) {
 }
 
 #[tokio::test]
-async fn a_held_name_is_refused_until_it_is_taken_over() {
+async fn participant_name_in_use_is_refused_unless_replace_is_set() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut crashed = ada.begin("lab").await.unwrap();
@@ -255,7 +255,7 @@ async fn a_unary_client_keeps_its_participant_by_renewing_it() {
 }
 
 #[tokio::test]
-async fn what_is_over_a_limit_is_named() {
+async fn invalid_attach_request_names_the_field() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let attributes = BTreeMap::from([("bio".to_owned(), "x".repeat(4_096))]);
@@ -273,7 +273,7 @@ async fn what_is_over_a_limit_is_named() {
 }
 
 #[tokio::test]
-async fn a_new_leader_knows_nobody_and_sessions_attach_again_by_themselves() {
+async fn new_leader_has_no_participants_until_sessions_reattach() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -293,7 +293,7 @@ async fn a_new_leader_knows_nobody_and_sessions_attach_again_by_themselves() {
 }
 
 #[tokio::test]
-async fn nothing_of_presence_is_on_disk() {
+async fn presence_is_never_written_to_the_store() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let stored = || {

@@ -38,7 +38,7 @@ async fn becomes_ready(cluster: &Cluster, host: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hosts_found_a_cluster_while_none_is_ready_and_become_ready_by_it() {
+async fn hosts_become_ready_only_after_all_have_formed_the_cluster() {
     let mut cluster = Cluster::unborn(THREE_HOSTS);
     cluster.start_host(0).await;
     cluster.start_host(1).await;

@@ -188,7 +188,7 @@ async fn meta_leader(cluster: &Cluster, hosts: &[usize]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_store_after_the_other_may_be_lost() {
+async fn cluster_survives_losing_each_store_in_turn() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     let writer = Writer::start(&cluster).await;
     for (lost, store, epoch) in [(0, 2, 2), (0, 3, 3), (1, 2, 4), (2, 2, 5)] {

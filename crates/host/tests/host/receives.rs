@@ -54,7 +54,7 @@ async fn a_receive_sent_again_gets_the_same_deliveries() {
 }
 
 #[tokio::test]
-async fn a_receive_that_takes_is_not_done_again() {
+async fn retried_at_most_once_receive_fails_with_outcome_unknown() {
     let (_cluster, ada) = with_queue().await;
     ada.send(items(JOBS, &["one", "two"])).await.unwrap();
     let first = ada.begin("lab").await.unwrap();
@@ -92,7 +92,7 @@ async fn waiting_receivers_are_served_in_the_order_they_came() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_does_not_wait_takes_nobodys_place() {
+async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
     let (_cluster, ada) = with_queue().await;
     let mut first = waiting(&ada, LONG_LEASE).await;
     let mut second = waiting(&ada, LONG_LEASE).await;
@@ -111,7 +111,7 @@ async fn a_receiver_that_does_not_wait_takes_nobodys_place() {
 }
 
 #[tokio::test]
-async fn one_send_of_many_serves_many() {
+async fn one_batch_send_serves_all_waiting_receivers() {
     let (_cluster, ada) = with_queue().await;
     let mut sessions = Vec::new();
     for _ in 0..8 {
@@ -128,7 +128,7 @@ async fn one_send_of_many_serves_many() {
 }
 
 #[tokio::test]
-async fn a_waiter_that_left_takes_nothing_with_it() {
+async fn disconnected_waiter_leases_no_item() {
     let (_cluster, ada) = with_queue().await;
     // If the departed waiter leased the item, the lease would outlast every wait in this test.
     waiting(&ada, LONG_LEASE).await.leave();
@@ -139,7 +139,7 @@ async fn a_waiter_that_left_takes_nothing_with_it() {
 }
 
 #[tokio::test]
-async fn a_waiter_that_said_its_last_and_then_left_takes_nothing_with_it() {
+async fn waiter_that_half_closed_and_then_disconnected_leases_no_item() {
     let (_cluster, ada) = with_queue().await;
     let half_closed = waiting(&ada, LONG_LEASE).await.close();
     let mut second = waiting(&ada, LONG_LEASE).await;
@@ -162,7 +162,7 @@ async fn a_receive_ends_empty_after_its_wait() {
 }
 
 #[tokio::test]
-async fn a_waiting_receive_does_not_hold_up_the_session() {
+async fn waiting_receive_does_not_block_later_session_frames() {
     let (_cluster, ada) = with_queue().await;
     let mut session = waiting(&ada, LONG_LEASE).await;
     session.ask(3, send(JOBS, "its own"));
@@ -173,7 +173,7 @@ async fn a_waiting_receive_does_not_hold_up_the_session() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ends_is_delivered_again_and_the_late_ack_is_stale() {
+async fn item_is_redelivered_after_lease_expiry_and_the_late_ack_is_stale() {
     let (cluster, ada) = with_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
@@ -199,7 +199,7 @@ async fn an_ack_after_the_lease_is_stale_even_before_it_is_delivered_again() {
 }
 
 #[tokio::test]
-async fn an_ack_of_a_delivery_that_never_was_is_refused_whole() {
+async fn ack_batch_with_an_unknown_delivery_is_refused_entirely() {
     let (_cluster, ada) = with_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();

@@ -60,7 +60,7 @@ async fn everything_acknowledged_outlives_a_power_cut() {
 }
 
 #[tokio::test]
-async fn what_fell_due_while_the_host_was_down_is_done_when_it_is_back() {
+async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     let mut cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -85,7 +85,7 @@ async fn pages_of_rooms_with_the_largest_labels_stay_below_4_mib() {
 }
 
 #[tokio::test]
-async fn an_etag_of_an_earlier_room_of_the_name_is_none_of_the_present_one() {
+async fn etag_of_a_deleted_room_does_not_match_a_new_room_of_the_same_name() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     let old = ada.create_room("lab").await.unwrap().room.unwrap();

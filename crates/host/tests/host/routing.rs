@@ -8,7 +8,7 @@ use crate::calls::{Caller, reason, refusal};
 use crate::cluster::{Cluster, Founding, ONE_HOST, PATIENCE, THREE_HOSTS};
 
 #[tokio::test]
-async fn a_shard_that_is_not_hosted_here_is_a_stale_epoch() {
+async fn call_for_a_shard_on_another_host_fails_with_stale_epoch() {
     let apart = Founding { hosts: 2, ..ONE_HOST };
     let cluster = Cluster::start(apart).await;
     let (leader, _) = cluster.leader("lab").await;
@@ -39,7 +39,7 @@ async fn a_follower_names_the_leader() {
 }
 
 #[tokio::test]
-async fn a_host_without_a_table_has_no_leader_to_name() {
+async fn host_without_the_cluster_table_fails_with_no_leader() {
     let mut cluster = Cluster::unborn(THREE_HOSTS);
     cluster.start_host(0).await;
     let (address, claims) = (cluster.address(0), cluster.claims("ada"));

@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, ONE_HOST};
 const JOBS: &str = "rooms/lab/queues/jobs";
 
 #[tokio::test]
-async fn a_resent_frame_gets_its_kept_outcome_and_no_second_effect() {
+async fn resent_frame_gets_its_stored_result_and_is_not_applied_again() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -50,7 +50,7 @@ async fn a_frame_that_never_reached_the_log_is_not_applied_after_a_later_one() {
 }
 
 #[tokio::test]
-async fn acknowledged_outcomes_are_forgotten_and_the_others_kept() {
+async fn stored_results_are_dropped_only_once_acknowledged() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -96,7 +96,7 @@ async fn a_newer_attachment_ends_the_older_stream_and_fences_its_frames() {
 }
 
 #[tokio::test]
-async fn a_session_without_a_record_is_fenced_as_well() {
+async fn resume_fences_the_older_stream_even_before_any_durable_frame() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -109,7 +109,7 @@ async fn a_session_without_a_record_is_fenced_as_well() {
 }
 
 #[tokio::test]
-async fn a_lost_welcome_is_asked_for_again_with_the_same_token() {
+async fn resume_token_can_be_reused_if_the_welcome_was_lost() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -126,7 +126,7 @@ async fn a_lost_welcome_is_asked_for_again_with_the_same_token() {
 }
 
 #[tokio::test]
-async fn a_resume_token_counts_only_for_its_room_participant_and_cluster() {
+async fn resume_token_is_valid_only_for_its_room_participant_and_cluster() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -183,7 +183,7 @@ async fn replies_come_in_order_and_reads_see_the_sessions_own_writes() {
 }
 
 #[tokio::test]
-async fn a_refusal_by_the_state_is_an_outcome_that_is_kept_too() {
+async fn resent_frame_gets_its_original_refusal() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -200,7 +200,7 @@ async fn a_refusal_by_the_state_is_an_outcome_that_is_kept_too() {
 }
 
 #[tokio::test]
-async fn a_stream_that_breaks_the_rules_of_frames_ends_with_the_rule() {
+async fn protocol_violation_ends_the_stream_with_a_specific_error() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -29,7 +29,7 @@ async fn stamped(cluster: &Cluster, ada: &Caller) -> (u64, v1::Delivery) {
 }
 
 #[tokio::test]
-async fn a_host_two_hours_ahead_from_the_start_moves_no_stamp() {
+async fn host_whose_clock_starts_two_hours_ahead_does_not_skew_timestamps() {
     for ahead in 0..3 {
         let mut clocks = vec![Duration::ZERO; 3];
         clocks[ahead] = TWO_HOURS;
@@ -56,7 +56,7 @@ async fn a_leaders_wall_clock_that_jumps_moves_no_lease() {
 }
 
 #[tokio::test]
-async fn leases_stand_while_leadership_wanders_over_a_skewed_host() {
+async fn leases_stay_valid_across_leader_changes_with_a_skewed_host() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (first, mut term, ada) = cluster.with_room("lab", "ada").await;
     let skewed = (first + 1) % 3;

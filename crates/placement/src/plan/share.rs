@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_heavy_node_cannot_hold_falls_to_the_others() {
+    fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
         // 300 replicas: the heavy node can hold 100, the others share 200.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);
     }
@@ -51,7 +51,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bounds_leave_room_for_everything(
+        fn load_bounds_add_up_to_at_least_the_wanted_total(
             weights in prop::collection::vec(1..20_usize, 1..12),
             most in 1..300_usize,
             replication in 1..6_usize,

@@ -94,7 +94,7 @@ proptest! {
     }
 
     #[test]
-    fn a_plan_that_is_carried_out_stays(input in cluster()) {
+    fn replanning_an_executed_plan_changes_nothing(input in cluster()) {
         let first = planned(&input);
         let again = planned(&PlanInput { current: first.carried_out(), ..input });
         prop_assert_eq!(again, first);
@@ -102,7 +102,7 @@ proptest! {
 
     /// The load bounds hold even if the current placement comes from an unrelated cluster.
     #[test]
-    fn a_plan_from_any_start_is_sound(before in cluster(), after in cluster()) {
+    fn plan_is_valid_from_any_current_placement(before in cluster(), after in cluster()) {
         let current = planned(&before).carried_out();
         let input = PlanInput { current, ..after };
         assert_sound(&input, &planned(&input));
@@ -118,7 +118,7 @@ proptest! {
 
     /// A new node takes at most its fair share, and replicas move between old nodes only to make that possible.
     #[test]
-    fn a_join_moves_little(count in 3..12_u8) {
+    fn adding_a_node_moves_at_most_its_fair_share(count in 3..12_u8) {
         let nodes: Vec<_> = (0..=count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes[..usize::from(count)].to_vec(), 128));
         let after = planned(&PlanInput { current: before.carried_out(), ..input(nodes, 128) });
@@ -128,7 +128,7 @@ proptest! {
 
     /// Only what the lost node held moves.
     #[test]
-    fn a_loss_moves_what_was_lost(count in 4..12_u8) {
+    fn losing_a_node_moves_little_more_than_its_replicas(count in 4..12_u8) {
         let nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes.clone(), 128));
         let lost = loads(&before)[&uuid(0)];
@@ -150,7 +150,7 @@ fn three_zones_hold_one_replica_each() {
 }
 
 #[test]
-fn load_comes_before_zones() {
+fn load_bound_takes_priority_over_zone_spread() {
     // One node alone in its zone: spreading every shard over two zones would give it all of them.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();
     let input = PlanInput { replication: 2, ..input(nodes, 128) };
@@ -188,7 +188,7 @@ fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
 }
 
 #[test]
-fn a_node_that_leaves_loses_everything() {
+fn leaving_node_is_assigned_no_replicas() {
     let before = planned(&input(with_state(5, 0, NodeState::Up), 64));
     let leaving = input(with_state(5, 0, NodeState::Leaving), 64);
     let after = planned(&PlanInput { current: before.carried_out(), ..leaving });

@@ -113,7 +113,7 @@ fn anchor(name: &str) -> String {
 }
 
 #[test]
-fn every_heading_has_an_anchor_of_its_own_and_every_link_leads_to_one() {
+fn heading_anchors_are_unique_and_all_links_resolve() {
     let page = page(&Package::public());
     let mut anchors: Vec<String> =
         page.lines().filter_map(|line| line.trim_start_matches('#').strip_prefix(' ')).map(anchor).collect();

@@ -145,7 +145,7 @@ fn remedy(reason: ErrorReason) -> &'static str {
 }
 
 #[test]
-fn a_comment_is_read_in_its_four_parts() {
+fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
     let told = |comment: &str| {
         let told = Told::read(comment).expect("a code");
         [told.meaning, told.code, told.metadata, told.advice]
@@ -159,7 +159,7 @@ fn a_comment_is_read_in_its_four_parts() {
 }
 
 #[test]
-fn what_a_comment_advises_is_not_said_again_here() {
+fn no_reason_has_a_remedy_in_both_its_comment_and_this_file() {
     for (reason, comment) in crate::descriptor::documented_reasons() {
         let advised = Told::read(&comment).is_some_and(|told| !told.advice.is_empty());
         assert!(!advised || remedy(reason).is_empty(), "{reason:?} has two remedies");

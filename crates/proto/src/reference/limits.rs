@@ -336,7 +336,7 @@ mod tests {
     use crate::reference::package::{Field, Holds, Kind, Package, Shape};
 
     #[test]
-    fn every_constant_has_its_line() {
+    fn every_limit_constant_is_on_the_limits_page() {
         let package = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package");
         let source = std::fs::read_to_string(package + "/../types/src/limits.rs").expect("the constants");
         let declared = source.lines().filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_that_tells_a_limit_is_there_and_welcome_tells_no_other() {
+    fn listed_limit_fields_exist_and_cover_all_welcome_limits() {
         let package = Package::public();
         let groups = groups();
         let told: BTreeSet<&str> = groups.iter().flat_map(|(_, limits)| limits).map(|limit| limit.told).collect();
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_written_as_people_read_them() {
+    fn numbers_are_formatted_with_separators_and_units() {
         assert_eq!([count(7), count(1_024), count(10_000_000)], ["7", "1,024", "10,000,000"]);
         assert_eq!([bytes(63), bytes(256 << 10), bytes(16 << 30)], ["63 bytes", "256 KiB", "16 GiB"]);
         assert_eq!([time(90_000), time(600_000), time(7 * 86_400_000)], ["90 s", "10 min", "7 days"]);

@@ -122,7 +122,7 @@ async fn apply_and_local_writes_never_interleave() {
 }
 
 #[tokio::test]
-async fn a_local_write_waits_for_an_installation_and_builds_on_it() {
+async fn local_write_waits_for_snapshot_install_and_sees_its_state() {
     let Replica { engine, lane, mut applier, mut writer, mut syncer } = replica();
     lane.write_local(|view, writes| count(view, writes, 100)).await.expect("it is open");
     let (meta, state) = snapshot_of_three().await;
@@ -147,7 +147,7 @@ async fn a_snapshot_carries_local_writes() {
 }
 
 #[tokio::test]
-async fn an_installation_that_breaks_off_ends_local_writes() {
+async fn aborted_snapshot_install_makes_local_writes_fail() {
     let Replica { lane, mut applier, writer: _writer, syncer: _syncer, .. } = replica();
     let (meta, state) = snapshot_of_three().await;
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
@@ -169,7 +169,7 @@ async fn a_stopped_replica_refuses_local_writes() {
 }
 
 #[tokio::test]
-async fn nothing_is_written_by_a_build_that_fails() {
+async fn local_write_whose_closure_fails_writes_nothing() {
     let Replica { engine, lane, applier: _applier, .. } = replica();
     let failed = lane.write_local(|view, writes| {
         count(view, writes, 1)?;

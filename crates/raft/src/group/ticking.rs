@@ -58,7 +58,7 @@ mod tests {
     const QUIET: Duration = Duration::from_millis(900);
 
     #[tokio::test(start_paused = true)]
-    async fn a_follower_rests_only_while_its_leader_was_heard_lately() {
+    async fn follower_disables_ticks_only_after_recent_leader_contact() {
         let (heard, begun) = (Heard::default(), Instant::now());
         let clock = |at| Clock::of(ServerState::Follower, &heard, QUIET, at);
         assert_eq!(clock(begun), Clock::Runs, "nobody was heard yet");
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_candidate_needs_the_clock_and_a_leader_does_not() {
+    async fn candidate_needs_raft_ticks_and_leader_does_not() {
         let heard = Heard::default();
         heard.leader();
         let clock = |state| Clock::of(state, &heard, QUIET, Instant::now());

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_whole_snapshot_is_complete() {
+    async fn snapshot_with_all_parts_is_staged_and_installs() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), Taken::Continue));
@@ -255,7 +255,7 @@ mod tests {
 
     /// A new transfer to the same replica starts from scratch, whatever happened to the previous one.
     #[tokio::test]
-    async fn a_new_transfer_takes_the_place_of_one_that_was_given_up() {
+    async fn new_snapshot_transfer_replaces_an_abandoned_one() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, _] = parts();
         assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), Taken::Continue));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_missing_or_foreign_part_restarts() {
+    async fn corrupt_missing_or_unrelated_part_restarts_the_transfer() {
         let damage: [fn(&mut ReceivedPart); 4] = [
             |part| part.checksum ^= 1,
             |part| part.sequence = 5,
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_transfer_at_a_time_until_it_is_idle() {
+    async fn second_snapshot_transfer_is_busy_until_the_first_is_idle() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, _] = parts();
         incoming.take(&engine, transfer(1), first, IDLE);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replica_that_ends_leaves_its_place() {
+    async fn stopping_a_replica_discards_its_partial_snapshot() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         incoming.take(&engine, transfer(1), first, IDLE);

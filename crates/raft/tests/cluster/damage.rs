@@ -88,7 +88,7 @@ async fn assert_silent(cluster: &Cluster, replica: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_at_the_ends_of_a_log_refuses_to_open() {
+async fn replica_with_damage_at_either_end_of_its_log_fails_to_open() {
     let (mut cluster, follower, sound) = with_a_follower_down().await;
     let indexes = stored(&sound);
     let (first, last) = (indexes[0], indexes[indexes.len() - 1]);
@@ -177,7 +177,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_entry_that_makes_no_sense_stops_its_replicas_and_condemns_no_store() {
+async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
     let other = GroupId(4);
     let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;

@@ -81,7 +81,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_returns_at_once_serves_no_old_reads() {
+async fn quickly_restarted_leader_serves_no_stale_reads() {
     let mut cluster = Cluster::start(1, RaftOptions::for_tests()).await;
     for round in 0..5 {
         let index = cluster.propose(&format!("round {round}")).await;

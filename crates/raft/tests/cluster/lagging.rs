@@ -153,7 +153,7 @@ fn lose_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receiver_that_restarts_half_way_begins_anew() {
+async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
     let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
     let parts = lose_parts_after(&cluster, 6);
     cluster.open(away, engine).await;
@@ -165,7 +165,7 @@ async fn a_receiver_that_restarts_half_way_begins_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sender_that_dies_half_way_is_replaced_by_another() {
+async fn follower_catches_up_after_the_leader_dies_during_a_snapshot() {
     let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
     let parts = lose_parts_after(&cluster, 6);
     cluster.open(away, engine).await;
@@ -215,7 +215,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
 
 /// A follower delays entries before appending them, because it cannot reject them later. Heartbeats are not delayed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_whose_store_is_behind_takes_no_entries_and_keeps_its_leader() {
+async fn follower_under_write_pressure_delays_entries_without_an_election() {
     // The leader keeps its whole log, so it sends no snapshot instead.
     let (compact_after_entries, compact_after_bytes) = (1 << 40, 1 << 40);
     let options = RaftOptions { compact_after_entries, compact_after_bytes, ..RaftOptions::for_tests() };

@@ -61,7 +61,7 @@ async fn leadership_moves_while_proposals_come_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_off_leader_tells_its_proposers_and_is_replaced() {
+async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (deposed, term) = cluster.leader().await;
     cluster.network.silence(deposed);
@@ -83,7 +83,7 @@ async fn a_cut_off_leader_tells_its_proposers_and_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_comes_back_deposes_nobody() {
+async fn reconnecting_follower_does_not_depose_the_leader() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, term) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -125,7 +125,7 @@ async fn a_replica_that_is_shut_down_can_be_opened_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_stays_while_the_disks_take_longer_than_an_election() {
+async fn leader_is_kept_while_syncs_take_longer_than_the_election_timeout() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {

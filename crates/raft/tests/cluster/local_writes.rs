@@ -24,7 +24,7 @@ async fn write_note(group: &Group, note: &'static [u8]) -> Result<(), LocalWrite
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_local_write_stays_here_and_travels_in_snapshots_only() {
+async fn local_write_reaches_other_replicas_only_through_snapshots() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;

@@ -11,7 +11,7 @@ use conclave_types::ReplicaId;
 use crate::harness::{Cluster, peer};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_member_takes_the_place_of_another() {
+async fn learner_can_replace_a_voter() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let first = cluster.propose("first").await;
     cluster.open(4, Arc::new(MemoryEngine::new())).await;

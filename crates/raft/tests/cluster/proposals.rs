@@ -27,7 +27,7 @@ async fn a_group_of_one_commits_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_names_the_leader() {
+async fn proposal_to_a_follower_fails_with_a_leader_hint() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let index = cluster.propose("first").await;
     let (leader, term) = cluster.leader().await;
@@ -57,7 +57,7 @@ async fn a_proposal_bound_to_an_earlier_leadership_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_proposals_than_may_wait_are_refused_as_overloaded() {
+async fn proposals_beyond_the_queue_limit_are_refused_as_overloaded() {
     let options = RaftOptions { core_queue: 4, ..RaftOptions::for_tests() };
     let cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
@@ -75,7 +75,7 @@ async fn more_proposals_than_may_wait_are_refused_as_overloaded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_begun_first_is_applied_first() {
+async fn proposals_are_applied_in_the_order_they_were_begun() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, term) = cluster.leader().await;
     let group = cluster.group(leader);
@@ -95,7 +95,7 @@ async fn what_is_begun_first_is_applied_first() {
 /// A leader with an expired lease rejects one entry, then accepts the next in the same term once a follower has
 /// answered. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_begun_stands_in_the_log_and_what_is_refused_was_never_begun() {
+async fn begin_succeeds_only_for_proposals_that_are_in_the_log() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, term) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

@@ -20,7 +20,7 @@ async fn propose_many(cluster: &Cluster, count: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_kept_short_by_entries() {
+async fn log_is_purged_at_the_entry_limit() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let last = propose_many(&cluster, 1_000).await;
     for replica in cluster.running() {
@@ -34,7 +34,7 @@ async fn the_log_is_kept_short_by_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_kept_short_by_bytes() {
+async fn log_is_purged_at_the_byte_limit() {
     let options = RaftOptions {
         compact_after_entries: u64::MAX,
         keep_log_entries: 1_000_000,
@@ -61,7 +61,7 @@ async fn the_log_is_kept_short_by_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_every_replica_holds_is_not_kept_and_what_one_lacks_is() {
+async fn only_fully_replicated_entries_are_purged() {
     let options = RaftOptions {
         compact_after_entries: 20,
         keep_log_entries: 1_000_000,
@@ -91,7 +91,7 @@ async fn what_every_replica_holds_is_not_kept_and_what_one_lacks_is() {
 
 /// The replica restarts too often for any single run to reach the log size limit.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_kept_short_by_bytes_across_restarts() {
+async fn log_is_purged_at_the_byte_limit_across_restarts() {
     let options = RaftOptions {
         compact_after_entries: u64::MAX,
         keep_log_entries: 1_000_000,
@@ -114,7 +114,7 @@ async fn the_log_is_kept_short_by_bytes_across_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_behind_the_log_gets_a_snapshot() {
+async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;

@@ -21,14 +21,14 @@ use super::*;
 
 proptest! {
     #[test]
-    fn an_entry_read_back_is_the_entry_written(time: u64, commands in commands()) {
+    fn log_entry_round_trips(time: u64, commands in commands()) {
         let entry = encode_batch(Timestamp(time), &commands);
         prop_assert_eq!(decode_batch(entry), Ok((Timestamp(time).into(), commands)));
     }
 
     /// Round-trips through the generated types, to check that the encoder writes exactly the fields of `log.proto`.
     #[test]
-    fn an_entry_is_what_the_schema_file_says(time: u64, commands in commands()) {
+    fn encoded_entry_matches_generated_protobuf_types(time: u64, commands in commands()) {
         let entry = encode_batch(Timestamp(time), &commands);
         let generated = wire::Batch::decode(entry.clone()).expect("a batch");
         prop_assert_eq!(generated.commands.len(), commands.len());
@@ -38,12 +38,12 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         let _ = decode_batch(bytes.into());
     }
 
     #[test]
-    fn a_cut_or_changed_entry_never_panics(commands in commands(), at: prop::sample::Index, flip: u8) {
+    fn decoding_a_truncated_or_corrupted_entry_never_panics(commands in commands(), at: prop::sample::Index, flip: u8) {
         let mut entry = encode_batch(Timestamp(1), &commands).to_vec();
         let at = at.index(entry.len());
         entry[at] ^= flip;
@@ -115,12 +115,12 @@ const SEND_AND_ADVANCE: &str = concat!(
 
 /// Existing logs contain these bytes, so their meaning must never change.
 #[test]
-fn an_entry_keeps_its_bytes() {
+fn log_entry_encoding_is_stable() {
     assert_eq!(hex(&encode_batch(TIME, &a_send_and_an_advance())), format!("0807{SEND_AND_ADVANCE}"));
 }
 
 #[test]
-fn an_entry_says_which_rules_it_is_applied_by() {
+fn log_entry_encodes_its_feature_level() {
     for (level, schema) in [(FeatureLevel::FIRST, "0807"), (FeatureLevel(2), "0808")] {
         let stamp = Stamp { time: TIME, level };
         let entry = encode_batch(stamp, &a_send_and_an_advance());
@@ -131,7 +131,7 @@ fn an_entry_says_which_rules_it_is_applied_by() {
 
 /// Fields that a session repeats in two commands are encoded only once.
 #[test]
-fn a_repetition_keeps_its_bytes() {
+fn encoding_of_repeated_commands_is_stable() {
     let push = |clock| Command {
         origin: Origin::Host,
         operation: Operation::PushUpdate(PushUpdate {
@@ -168,7 +168,7 @@ fn a_repetition_keeps_its_bytes() {
 }
 
 #[test]
-fn a_run_of_sends_keeps_its_bytes() {
+fn encoding_of_merged_sends_is_stable() {
     let mut run = send_of(vec![Bytes::from_static(b"\x0a\x02hi")]);
     let mut next = send_of(vec![Bytes::from_static(b"\x0a\x02ho")]);
     if let Origin::Session(frame) = &mut next.origin {
@@ -187,7 +187,7 @@ fn a_run_of_sends_keeps_its_bytes() {
 }
 
 #[test]
-fn a_repetition_of_nothing_is_refused() {
+fn reference_to_a_missing_previous_command_is_rejected() {
     for command in ["2a0208018a0100", "0a00ea0100", "0a00f20100"] {
         let refused = decode_batch(of_hex(&format!("08071a{:02x}{command}", command.len() / 2)));
         assert!(matches!(refused, Err(DecodeBatchError::Malformed(_))), "{command}");
@@ -198,7 +198,7 @@ fn a_repetition_of_nothing_is_refused() {
 }
 
 #[test]
-fn operations_on_documents_and_rooms_keep_their_bytes() {
+fn encoding_of_document_and_room_operations_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let path = || "a/b".parse().expect("a valid path");
     let ada: ParticipantName = "ada".parse().expect("a valid name");
@@ -247,7 +247,7 @@ fn operations_on_documents_and_rooms_keep_their_bytes() {
 }
 
 #[test]
-fn operations_on_versions_keep_their_bytes() {
+fn encoding_of_version_operations_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let path = || "a/b".parse().expect("a valid path");
     let operations = [
@@ -261,7 +261,7 @@ fn operations_on_versions_keep_their_bytes() {
 }
 
 #[test]
-fn deletion_and_release_keep_their_bytes() {
+fn encoding_of_queue_deletion_and_release_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let queue = || "jobs".parse().expect("a valid name");
     let operations = [
@@ -283,7 +283,7 @@ fn deletion_and_release_keep_their_bytes() {
 }
 
 #[test]
-fn stream_event_keeps_its_bytes() {
+fn encoding_of_stream_events_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let note = |event| {
         Operation::RecordStreamEvent(RecordStreamEvent {
@@ -302,7 +302,7 @@ fn stream_event_keeps_its_bytes() {
 }
 
 #[test]
-fn clocks_that_are_not_whole_are_refused() {
+fn incomplete_clock_lists_are_rejected() {
     // Builds and decodes a push to document "a" that has `list` as its packed field number `field`.
     let push_with = |field: u8, list: &[u8]| {
         let mut push = vec![0x1a, 0x01, b'a', 0x2a, 0x01, b'b', field << 3 | 2, list.len() as u8];
@@ -342,7 +342,7 @@ fn payloads_are_slices_of_the_entry() {
 }
 
 #[test]
-fn another_schema_is_refused() {
+fn entry_with_unknown_schema_is_rejected() {
     let known = schema_of(FeatureLevel::LATEST);
     for schema in [0, FIRST_SCHEMA - 1, known + 1] {
         let batch = wire::Batch { schema, time_ms: 1, commands: vec![wire::Command::default()] };

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let with = |participant: Option<&str>, session, change| ChangeRecord {
             time: Timestamp(1),
             participant: participant.map(|name| name.parse().unwrap()),

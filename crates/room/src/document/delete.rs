@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let dropped = DroppedDocument { due: Timestamp(300) };
         assert_eq!(&dropped.encode()[..], [1, 0xac, 2]);
         assert_eq!(DroppedDocument::decode(dropped.encode()), Ok(dropped));

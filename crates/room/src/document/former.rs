@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let former = FormerDocument { clients: vec![YjsClient(3), YjsClient(303), YjsClient(304)] };
         assert_eq!(&former.encode()[..], [1, 3, 3, 0xac, 2, 1]);
         assert_eq!(FormerDocument::decode(former.encode()), Ok(former));

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let version = VersionRecord {
             create_time: Timestamp(300),
             change_time: Timestamp(2),

@@ -24,7 +24,7 @@ fn due() -> impl Strategy<Value = Due> {
 
 proptest! {
     #[test]
-    fn escaped_text_survives_and_keeps_its_order(a: Vec<u8>, b: Vec<u8>, tail: Vec<u8>) {
+    fn escaping_round_trips_and_preserves_sort_order(a: Vec<u8>, b: Vec<u8>, tail: Vec<u8>) {
         let (mut left, mut right) = (Vec::new(), Vec::new());
         escape(&a, &mut left);
         escape(&b, &mut right);
@@ -36,7 +36,7 @@ proptest! {
     }
 
     #[test]
-    fn due_entries_survive_and_sort_by_deadline(a in (any::<u64>(), due()), b in (any::<u64>(), due())) {
+    fn due_keys_round_trip_and_sort_by_deadline(a in (any::<u64>(), due()), b in (any::<u64>(), due())) {
         let key = |(deadline, due): &(u64, Due)| KEYS.due(Timestamp(*deadline), due);
         prop_assert_eq!(KEYS.parse_due(&key(&a)).unwrap(), (Timestamp(a.0), a.1.clone()));
         if a.0 != b.0 {
@@ -78,7 +78,7 @@ proptest! {
     }
 
     #[test]
-    fn what_waits_for_time_sorts_by_it(room in uid(), queue: u32, a in (any::<u64>(), any::<u64>()), b in (any::<u64>(), any::<u64>())) {
+    fn delay_and_expiry_keys_sort_by_time(room in uid(), queue: u32, a in (any::<u64>(), any::<u64>()), b in (any::<u64>(), any::<u64>())) {
         let queue = QueueNumber(queue);
         type Make = fn(RoomUid, QueueNumber, Timestamp, u64) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 2] = [
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn messages_groups_and_consumers_are_of_one_queue(
+    fn message_id_group_and_consumer_key_ranges_cover_only_their_queue(
         room in uid(), queue: u32, other: u32, at: u64, later: u64, text: Vec<u8>, name: String, item: u64,
     ) {
         let (queue, other) = (QueueNumber(queue), QueueNumber(other));
@@ -112,7 +112,7 @@ proptest! {
     }
 
     #[test]
-    fn a_group_holds_its_items_and_no_others(room in uid(), queue: u32, a: Vec<u8>, b: Vec<u8>, item: u64) {
+    fn group_key_range_contains_only_items_of_that_group(room in uid(), queue: u32, a: Vec<u8>, b: Vec<u8>, item: u64) {
         let queue = QueueNumber(queue);
         let range = Keys::items_from(KEYS.grouped(room, queue, &a, 0));
         prop_assert_eq!(range.contains(&KEYS.grouped(room, queue, &b, item)), a == b);
@@ -120,7 +120,7 @@ proptest! {
     }
 
     #[test]
-    fn a_room_holds_its_keys_and_no_others(room in uid(), other in uid(), queue: u32, item: u64, id: [u8; 16]) {
+    fn room_key_range_contains_only_keys_of_that_room(room in uid(), other in uid(), queue: u32, item: u64, id: [u8; 16]) {
         let (session, queue) = (SessionId(id), QueueNumber(queue));
         let range = KEYS.room_data(room);
         let name: QueueName = "jobs".parse().unwrap();
@@ -155,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn what_has_a_revision_sorts_by_it(room in uid(), number: u32, a: u64, b: u64) {
+    fn message_change_and_update_keys_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
         let document = DocumentNumber(number);
         type Make = fn(RoomUid, DocumentNumber, Revision) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 3] = [
@@ -172,7 +172,7 @@ proptest! {
     }
 
     #[test]
-    fn a_document_holds_its_local_keys_and_no_others(room in uid(), number: u32, other: u32, index: u32, at: u64) {
+    fn local_key_range_contains_only_keys_of_that_document(room in uid(), number: u32, other: u32, index: u32, at: u64) {
         let (document, other) = (DocumentNumber(number), DocumentNumber(other));
         let range = KEYS.local_document(room, document)..KEYS.local_document_end(room, document);
         let keys = |document| [
@@ -199,7 +199,7 @@ proptest! {
     }
 
     #[test]
-    fn former_documents_are_of_one_path_and_departures_of_one_room(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
+    fn former_document_key_ranges_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
         let name = |is_longer: bool| if is_longer { "aa" } else { "a" };
         let names = |is_longer| Keys::names_of_room(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
         let range = KEYS.former_documents(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
@@ -213,7 +213,7 @@ proptest! {
     }
 
     #[test]
-    fn a_past_is_found_by_what_lies_before_it(room in uid(), number: u32, a: u64, b: u64, index: u32) {
+    fn version_archive_is_found_from_any_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
         let (document, a, b) = (DocumentNumber(number), Revision(a), Revision(b));
         let chunk = KEYS.past_chunk(room, document, a, index);
         prop_assert_eq!(Keys::parse_past(&chunk).unwrap(), a);
@@ -223,7 +223,7 @@ proptest! {
     }
 
     #[test]
-    fn foreign_keys_never_panic(key: Vec<u8>) {
+    fn parsing_arbitrary_keys_never_panics(key: Vec<u8>) {
         for class in 1..7 {
             let key = [&[0, 3, class][..], &key].concat();
             let _ = (KEYS.parse_due(&key), KEYS.parse_directory(&key), KEYS.parse_room_data(&key));
@@ -235,7 +235,7 @@ proptest! {
 }
 
 #[test]
-fn key_bytes_are_as_they_were_first_stored() {
+fn key_encoding_is_stable() {
     let room = RoomUid { slot: Slot(0x0102), number: RoomNumber(7) };
     let (project, name) = ("p".parse().unwrap(), "r".parse().unwrap());
     assert_eq!(KEYS.shard(), [0, 3, 4]);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let past =
             Past { base: Some("ab".into()), updates: vec![(Revision(300), "c".into()), (Revision(301), "".into())] };
         assert_eq!(&past.encode()[..], b"\x01\x01\x02ab\xac\x02\x01c\xad\x02\x00");

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let record = UpdateRecord {
             time: Timestamp(1),
             author: "ann".parse().unwrap(),

@@ -151,7 +151,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_block_holds_what_was_added(
+        fn acked_block_returns_the_items_and_attempts_added(
             block in 0..3u64,
             added in prop::collection::vec((0..BLOCK_ITEMS, 1..3u32, any::<u32>()), 0..200),
         ) {
@@ -169,7 +169,7 @@ mod tests {
         }
 
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             if let Ok(block) = AckedBlock::decode(bytes.into()) {
                 let _ = block.items(0).count();
             }
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_a_few_bytes_and_keeps_them() {
+    fn acked_block_encoding_is_compact_and_stable() {
         let mut acked = AckedBlock::default();
         (0..BLOCK_ITEMS).for_each(|item| acked.add(item, if item == 3 { 300 } else { 1 }, Timestamp(4)));
         assert_eq!(&acked.encode()[..], [2, 4, 0, 3, 1, 3, 1, 0xac, 2, 4, 124, 1]);

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let mut record = ConsumerRecord { leased: 5, last_lease: Timestamp(6), ..ConsumerRecord::default() };
         assert_eq!(&record.encode()[..], [1, 5, 6], "as at feature level 1");
         assert_eq!(ConsumerRecord::decode(record.encode()), Ok(record.clone()));

@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn header_bytes_are_as_they_were_first_stored() {
+    fn queue_header_encoding_is_stable() {
         let mut header = QueueHeader::new("q".parse().unwrap(), Timestamp(1));
         header.revision = Revision(2);
         header.changed = Revision(11);
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_that_of_the_last_whole_stretch() {
+    fn meter_reports_the_last_complete_window() {
         let mut meter = Meter::default();
         meter.at(Timestamp(METER_MS)).sent = 7;
         assert_eq!(meter.last_at(Timestamp(METER_MS + 1)).sent, 0);

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_bytes_are_as_they_were_first_stored() {
+    fn record_encoding_is_stable() {
         let mut item = Item {
             sender: "ann".parse().unwrap(),
             send_time: Timestamp(1),
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn in_flight_bytes_are_as_they_were_first_stored() {
+    fn in_flight_record_encoding_is_stable() {
         let with = |receiver| InFlight {
             deadline: Timestamp(1),
             lease_ms: 0,

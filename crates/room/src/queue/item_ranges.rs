@@ -100,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ranges_cover_the_items_and_keep_to_their_maximum(
+        fn ranges_cover_all_items_and_stay_within_the_limit(
             steps in prop::collection::vec((any::<bool>(), 1..100u64), 0..200),
         ) {
             let (mut ranges, mut items, mut most) = (ItemRanges::default(), BTreeSet::new(), 0);
@@ -124,13 +124,13 @@ mod tests {
         }
 
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let _ = ItemRanges::read(&mut Reader::inner(bytes.into(), "ranges"));
         }
     }
 
     #[test]
-    fn range_bytes_are_as_they_were_first_stored() {
+    fn item_ranges_encoding_is_stable() {
         let mut ranges = ItemRanges::default();
         [3, 4, 300].into_iter().for_each(|item| ranges.add(item));
         assert_eq!(&encoded(&ranges)[..], [3, 2, 0xa7, 2, 1]);

@@ -141,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lease_ends_find_the_same_close_ends_as_a_complete_list(
+        fn pruned_lease_list_detects_the_same_close_deadlines_as_a_full_list(
             leases in prop::collection::vec((0..40u64, prop::sample::select(vec![0u64, 5, 30, 60, 200, 900])), 1..40),
             is_ascending in any::<bool>(),
         ) {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_ends_are_bounded() {
+    fn list_of_lease_deadlines_stays_within_its_limit() {
         let mut ends = LeaseEnds::default();
         for shorter in 0..100 {
             ends.add(LeaseEnd { deadline: Timestamp(shorter), lease_ms: 1_000 - shorter });

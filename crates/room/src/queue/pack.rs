@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn packs_are_as_they_were_first_stored() {
+    fn pack_encoding_is_stable() {
         let mut open = OpenPack::new(7, &"ann".parse().unwrap(), Timestamp(5));
         open.add(Revision(300), b"one");
         open.add(Revision(301), b"two");
@@ -407,7 +407,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn places_are_a_set(ones in prop::collection::btree_set(0..128u32, 0..128), count in 0..=128u32) {
+        fn index_bitmap_behaves_like_a_set_and_round_trips(ones in prop::collection::btree_set(0..128u32, 0..128), count in 0..=128u32) {
             let set = places(&ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.iter().collect::<Vec<_>>(), ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.count() as usize, ones.len());
@@ -418,7 +418,7 @@ mod tests {
         }
 
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let bytes = Bytes::from(bytes);
             if let Ok(pack) = Pack::decode(bytes.clone()) {
                 let _ = (pack.bytes_of(pack.fresh), pack.leased());

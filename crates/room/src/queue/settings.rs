@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_doubles_up_to_its_bound() {
+    fn backoff_doubles_up_to_its_maximum() {
         let settings = QueueSettings { backoff_ms: 100, max_backoff_ms: 350, ..QueueSettings::default() };
         assert_eq!([0, 1, 2, 3, 4, 200].map(|attempts| settings.backoff(attempts)), [100, 100, 200, 350, 350, 350]);
         assert_eq!(QueueSettings::default().backoff(9), 0);

@@ -108,7 +108,7 @@ mod tests {
     use crate::Refusal;
 
     #[test]
-    fn open_outcomes_are_as_they_were_first_stored() {
+    fn session_outcomes_encoding_is_stable() {
         let unknown = Outcome::Refused(Refusal::DeliveryUnknown { index: 4 });
         let mut open = OpenOutcomes::default();
         let sent = Outcome::Sent { first_item: 3, revision: Revision(8), duplicates: vec![] };
@@ -120,7 +120,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn foreign_bytes_never_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let _ = OpenOutcomes::decode(bytes.into());
         }
     }

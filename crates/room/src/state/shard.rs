@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shard_header_bytes_are_as_they_were_first_stored() {
+    fn shard_header_encoding_is_stable() {
         let mut header =
             ShardHeader { clock: Timestamp(300), next_room: 2, due_from: Timestamp(1), backlog: Backlog::NONE };
         assert_eq!(&header.encode()[..], [2, 0xac, 2, 2, 1]);

@@ -21,7 +21,7 @@ fn sizes(ready: u64, leased: u64) -> ChangeKind {
 }
 
 #[test]
-fn each_change_tells_who_made_it() {
+fn change_event_names_its_participant_and_session() {
     let mut shard = Shard::with_room();
     let document = DocumentNumber(1);
     let cases = [
@@ -63,7 +63,7 @@ fn each_change_tells_who_made_it() {
 }
 
 #[test]
-fn the_author_counts_whoever_proposes() {
+fn change_proposed_by_the_host_is_attributed_to_its_author() {
     let mut shard = Shard::with_room();
     let told = changes(shard.entry(vec![push("d", &[(1, 0, 1)]).into(), post("x").into()]).effects);
     assert_eq!(told.len(), 3);
@@ -72,7 +72,7 @@ fn the_author_counts_whoever_proposes() {
 }
 
 #[test]
-fn a_queue_is_told_of_once_an_entry_at_its_last_change() {
+fn queue_emits_one_change_event_per_entry_at_its_last_revision() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     let applied = shard.entry(vec![
@@ -91,7 +91,7 @@ fn a_queue_is_told_of_once_an_entry_at_its_last_change() {
 }
 
 #[test]
-fn watchers_are_told_before_anything_else_happens() {
+fn change_events_come_before_other_effects() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![send(&["a"]).into(), post("b").into(), delete_room().into()]);
     let kinds: Vec<_> = applied.effects.iter().map(|effect| matches!(effect, Effect::Changed(_))).collect();
@@ -99,7 +99,7 @@ fn watchers_are_told_before_anything_else_happens() {
 }
 
 #[test]
-fn a_refused_command_tells_nothing() {
+fn refused_command_emits_no_effects() {
     let mut shard = Shard::with_room();
     shard.run(create_document("a"));
     shard.run(create_document("b"));
@@ -117,14 +117,14 @@ fn a_refused_command_tells_nothing() {
 }
 
 #[test]
-fn a_repeated_frame_tells_nothing() {
+fn resent_frame_emits_no_effects() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, post("x")));
     assert_eq!(shard.entry(vec![frame(1, 0, post("x"))]).effects, []);
 }
 
 #[test]
-fn ended_leases_are_told_at_the_revision_of_the_advance() {
+fn expired_leases_emit_a_change_event_at_the_new_revision() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     shard.lease_apart(2);
@@ -151,7 +151,7 @@ fn queues_that_changed_are_found_by_revision() {
 }
 
 #[test]
-fn a_room_purged_in_the_entry_that_changed_it_stops_nothing() {
+fn changing_and_purging_a_room_in_one_entry_succeeds() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![
         send(&["a"]).into(),

@@ -23,7 +23,7 @@ fn without_create(mut operation: Operation) -> Operation {
 }
 
 #[test]
-fn a_document_is_made_once() {
+fn creating_an_existing_document_changes_nothing() {
     let mut shard = Shard::with_room();
     let (document, revision) = (DocumentNumber(1), Revision(2));
     assert_eq!(shard.run(create_document("a/b")), Outcome::DocumentReady { document, created: true, revision });
@@ -73,7 +73,7 @@ fn updates_are_kept_in_the_order_of_their_revisions() {
 }
 
 #[test]
-fn an_update_that_does_not_follow_is_refused_and_leaves_nothing() {
+fn update_with_a_clock_gap_is_refused_and_writes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(7, 0, 3)]));
     let before = shard.tables.dump();
@@ -92,7 +92,7 @@ fn an_update_that_does_not_follow_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn what_is_known_already_changes_nothing() {
+fn duplicate_update_changes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(7, 0, 3)]));
     shard.run(push("d", &[(7, 3, 5)]));
@@ -106,7 +106,7 @@ fn what_is_known_already_changes_nothing() {
 }
 
 #[test]
-fn updates_that_only_delete_are_kept_each_time() {
+fn repeated_delete_only_update_is_stored_each_time() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(7, 0, 3)]));
     for revision in [3, 4] {
@@ -122,7 +122,7 @@ fn updates_that_only_delete_are_kept_each_time() {
 }
 
 #[test]
-fn updates_of_one_entry_build_on_each_other() {
+fn update_can_depend_on_an_earlier_update_in_the_same_entry() {
     let mut shard = Shard::with_room();
     let pushes = [push("d", &[(7, 0, 1)]), push("d", &[(7, 1, 2)]), push("d", &[(7, 1, 2)]), push("d", &[(7, 3, 4)])];
     let applied = shard.entry(pushes.map(Into::into).to_vec());
@@ -132,7 +132,7 @@ fn updates_of_one_entry_build_on_each_other() {
 }
 
 #[test]
-fn a_document_is_made_only_if_asked_for() {
+fn missing_document_is_created_only_with_the_create_flag() {
     let mut shard = Shard::with_room();
     for operation in [without_create(push("d", &[(1, 0, 1)])), rename_document("d", "e"), delete_document("d")] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::DocumentNotFound));
@@ -143,7 +143,7 @@ fn a_document_is_made_only_if_asked_for() {
 }
 
 #[test]
-fn a_renamed_document_keeps_what_it_holds() {
+fn renamed_document_keeps_its_number_and_updates() {
     let mut shard = Shard::with_room();
     shard.run(push("old", &[(7, 0, 3)]));
     shard.run(create_document("taken"));
@@ -194,7 +194,7 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
 }
 
 #[test]
-fn the_clocks_of_a_deleted_document_go_in_steps() {
+fn clocks_of_a_deleted_document_are_removed_incrementally() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (0..1_000).map(|client| (client, 0, 1)).collect();
     shard.run(push("d", &many));
@@ -211,7 +211,7 @@ fn the_clocks_of_a_deleted_document_go_in_steps() {
 }
 
 #[test]
-fn a_room_may_be_deleted_before_the_clocks_of_its_deleted_documents() {
+fn deleting_a_room_during_document_cleanup_leaves_no_timers() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(1, 0, 1), (2, 0, 1), (3, 0, 1)]));
     shard.run(delete_document("d"));
@@ -227,7 +227,7 @@ fn a_room_may_be_deleted_before_the_clocks_of_its_deleted_documents() {
 }
 
 #[test]
-fn a_room_holds_a_bounded_number_of_documents() {
+fn creating_a_document_over_the_room_limit_is_refused() {
     let mut shard = Shard::with_room();
     for first in (0..MAX_DOCUMENTS_PER_ROOM).step_by(250) {
         shard.entry((first..first + 250).map(|index| create_document(&format!("d{index:05}")).into()).collect());
@@ -259,7 +259,7 @@ fn a_room_holds_a_bounded_number_of_documents() {
 }
 
 #[test]
-fn changes_of_names_are_remembered_with_who_made_them() {
+fn document_path_changes_are_stored_with_their_participant() {
     let mut shard = Shard::with_room();
     shard.run(create_document("a"));
     shard.run(frame(1, 0, push("b", &[(1, 0, 1)])));
@@ -304,7 +304,7 @@ fn documents_that_changed_are_found_by_revision() {
 }
 
 #[test]
-fn a_push_sent_again_gets_the_first_outcome() {
+fn retried_push_gets_the_first_outcome() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, push("d", &[(7, 0, 3)])));
     shard.run(push("d", &[(7, 3, 4)]));

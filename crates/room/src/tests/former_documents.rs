@@ -17,7 +17,7 @@ fn is_copy_in(shard: &Shard, room: RoomUid, document: &str, clients: &[u64]) -> 
 }
 
 #[test]
-fn a_copy_of_a_deleted_document_is_known_for_as_long_as_a_laptop_sleeps() {
+fn copy_of_a_deleted_document_is_detected_until_its_record_expires() {
     let mut shard = Shard::with_room();
     shard.entry(vec![push("d", &[(7_000, 0, 3)]).into(), push("d", &[(300_000, 0, 1)]).into()]);
     assert!(!is_copy(&shard, "d", &[7_000]), "it is there");
@@ -43,7 +43,7 @@ fn a_copy_of_a_deleted_document_is_known_for_as_long_as_a_laptop_sleeps() {
 }
 
 #[test]
-fn a_copy_of_a_renamed_document_is_not_made_anew_under_the_old_name() {
+fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
     let mut shard = Shard::with_room();
     shard.run(push("a", &[(7_000, 0, 3)]));
     shard.run(rename_document("a", "b"));
@@ -56,7 +56,7 @@ fn a_copy_of_a_renamed_document_is_not_made_anew_under_the_old_name() {
 }
 
 #[test]
-fn a_cursor_belongs_to_the_document_that_was_at_the_path_then() {
+fn old_cursor_is_detected_when_the_document_at_its_path_was_replaced() {
     let mut shard = Shard::with_room();
     let followed_former = |shard: &Shard, up_to| {
         read::followed_former_document(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
@@ -86,7 +86,7 @@ fn a_cursor_belongs_to_the_document_that_was_at_the_path_then() {
 }
 
 #[test]
-fn clients_with_small_numbers_identify_no_document() {
+fn small_yjs_client_ids_are_ignored_when_detecting_copies() {
     let mut shard = Shard::with_room();
     let template = || push("d", &[(999, 0, 3)]);
     shard.entry(vec![template().into(), push("d", &[(1_000, 0, 1)]).into(), delete_document("d").into()]);
@@ -100,7 +100,7 @@ fn clients_with_small_numbers_identify_no_document() {
 }
 
 #[test]
-fn a_copy_of_a_document_of_a_deleted_room_is_known_in_a_new_room_of_the_name() {
+fn copy_from_a_deleted_room_is_detected_in_a_new_room_of_the_same_name() {
     let mut shard = Shard::with_room();
     for document in 0..100 {
         shard.run(push(&format!("d/{document}"), &[(1_000 + document, 0, 1)]));
@@ -119,7 +119,7 @@ fn a_copy_of_a_document_of_a_deleted_room_is_known_in_a_new_room_of_the_name() {
 }
 
 #[test]
-fn by_the_first_rules_nothing_is_remembered_of_a_deleted_document() {
+fn feature_level_1_stores_no_record_of_a_deleted_document() {
     let mut shard = Shard::with_room();
     shard.level = FeatureLevel::FIRST;
     shard.run(push("d", &[(7_000, 0, 3)]));
@@ -164,7 +164,7 @@ fn purge_step_ends_after_a_document_with_many_clients() {
 }
 
 #[test]
-fn a_bounded_number_of_documents_is_remembered_of_one_path() {
+fn records_of_deleted_documents_are_limited_per_path() {
     let mut shard = Shard::with_room();
     for client in 1_000..1_100 {
         shard.run(push("d", &[(client, 0, 1)]));
@@ -194,7 +194,7 @@ fn with_deleted_documents(count: u64) -> Shard {
 }
 
 #[test]
-fn a_bounded_number_of_documents_is_remembered_of_one_room() {
+fn records_of_deleted_documents_are_limited_per_room() {
     let mut shard = with_deleted_documents(10_500);
     assert_eq!(former_documents(&shard), 10_000);
     assert!(is_copy(&shard, "d/1500", &[1_500]) && !is_copy(&shard, "d/1499", &[1_499]), "the newest are remembered");

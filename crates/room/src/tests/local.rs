@@ -46,7 +46,7 @@ fn swap_from(shard: &mut Shard, expected: Option<&LocalHeader>, base: &[u8], upt
 }
 
 #[test]
-fn a_base_replaces_updates_and_keeps_them_for_one_more() {
+fn compacted_updates_are_kept_until_the_next_compaction() {
     let mut shard = shard_with(6);
     assert_eq!((header(&shard), base(&shard)), (None, None));
     assert!(swap(&mut shard, b"first", 4));
@@ -70,7 +70,7 @@ fn a_base_replaces_updates_and_keeps_them_for_one_more() {
 }
 
 #[test]
-fn a_base_longer_than_a_chunk_is_read_back_whole() {
+fn compacted_document_spanning_several_chunks_round_trips() {
     let mut shard = shard_with(1);
     let mut large: Vec<u8> = (0..200_000u32).map(|index| (index % 251) as u8).collect();
     for length in [200_000, 3 << 16, (1 << 16) + 1, 1 << 16, 1, 0] {
@@ -83,7 +83,7 @@ fn a_base_longer_than_a_chunk_is_read_back_whole() {
 }
 
 #[test]
-fn a_base_of_what_no_longer_holds_is_refused() {
+fn compaction_result_based_on_stale_state_is_refused() {
     let mut shard = shard_with(3);
     assert!(!swap(&mut shard, b"x", 5), "beyond the document");
     assert!(swap(&mut shard, b"first", 3));
@@ -98,7 +98,7 @@ fn a_base_of_what_no_longer_holds_is_refused() {
 }
 
 #[test]
-fn a_base_up_to_a_renaming_counts_every_update() {
+fn compaction_up_to_a_rename_counts_every_update() {
     let mut shard = shard_with(2);
     shard.run(rename_document("d", "e"));
     assert!(swap(&mut shard, b"x", 4));
@@ -150,7 +150,7 @@ fn a_sweep_removes_deleted_documents_and_leaves_the_others() {
 }
 
 #[test]
-fn a_sweep_removes_what_a_purged_room_left() {
+fn sweep_removes_local_documents_of_a_purged_room() {
     let mut shard = shard_with(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
@@ -170,7 +170,7 @@ fn a_sweep_removes_documents_of_a_room_that_is_being_deleted() {
 }
 
 #[test]
-fn applying_only_puts_local_keys() {
+fn applying_entries_never_deletes_replica_local_keys() {
     let mut shard = shard_with(3);
     let local = crate::keys::Keys::new(GROUP).local_all();
     for operation in [

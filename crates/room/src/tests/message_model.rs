@@ -84,7 +84,7 @@ fn stored(shard: &Shard, after: u64) -> Vec<Posted> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn a_log_behaves_like_its_model(steps in prop::collection::vec(step(), 1..80), cursor in 0..90u64) {
+    fn message_log_matches_its_model(steps in prop::collection::vec(step(), 1..80), cursor in 0..90u64) {
         let (mut shard, mut model) = (Shard::with_room(), Model::default());
         for step in steps {
             match step {

@@ -24,7 +24,7 @@ fn named(messages: &[(u64, &str)]) -> Vec<(u64, String)> {
 }
 
 #[test]
-fn messages_are_followed_from_any_revision() {
+fn messages_can_be_read_starting_at_any_revision() {
     let mut shard = Shard::with_room();
     assert_eq!(
         log(&shard),
@@ -56,7 +56,7 @@ fn messages_are_followed_from_any_revision() {
 }
 
 #[test]
-fn a_log_keeps_as_many_messages_as_it_may() {
+fn message_log_is_trimmed_to_its_count_limit() {
     let mut shard = Shard::with_room();
     shard.run(retain(at_most(2)));
     for text in ["a", "b", "c"] {
@@ -75,7 +75,7 @@ fn a_log_keeps_as_many_messages_as_it_may() {
 }
 
 #[test]
-fn a_log_keeps_as_many_bytes_as_it_may() {
+fn message_log_is_trimmed_to_its_byte_limit() {
     let mut shard = Shard::with_room();
     shard.run(retain(MessageRetention { max_bytes: 5, ..MessageRetention::default() }));
     for text in ["aaa", "bb", "c"] {
@@ -93,7 +93,7 @@ fn a_log_keeps_as_many_bytes_as_it_may() {
 }
 
 #[test]
-fn messages_go_when_they_are_too_old() {
+fn messages_over_the_age_limit_are_trimmed() {
     let mut shard = Shard::with_room();
     shard.run(post("before"));
     assert_eq!(shard.next_due(), None);
@@ -116,7 +116,7 @@ fn messages_go_when_they_are_too_old() {
 }
 
 #[test]
-fn what_becomes_too_long_does_not_wait_for_its_age() {
+fn log_over_its_count_limit_is_trimmed_before_the_age_limit() {
     let mut shard = Shard::with_room();
     shard.run(retain(MessageRetention { max_age_ms: Some(60 * MINUTE), ..at_most(1) }));
     shard.run(post("a"));
@@ -130,7 +130,7 @@ fn what_becomes_too_long_does_not_wait_for_its_age() {
 }
 
 #[test]
-fn a_log_that_keeps_less_shrinks_in_steps() {
+fn lowering_retention_trims_the_log_incrementally() {
     let mut shard = Shard::with_room();
     for _ in 0..10 {
         shard.entry((0..120).map(|_| post("x").into()).collect());
@@ -146,7 +146,7 @@ fn a_log_that_keeps_less_shrinks_in_steps() {
 }
 
 #[test]
-fn a_log_that_may_keep_more_is_left_alone() {
+fn raising_retention_cancels_a_pending_trim() {
     let mut shard = Shard::with_room();
     shard.run(retain(at_most(1)));
     shard.entry(vec![post("a").into(), post("b").into()]);
@@ -160,7 +160,7 @@ fn a_log_that_may_keep_more_is_left_alone() {
 }
 
 #[test]
-fn the_log_of_a_deleted_room_goes_with_it() {
+fn deleting_a_room_removes_its_message_log() {
     let mut shard = Shard::with_room();
     shard.run(retain(MessageRetention { max_age_ms: Some(MINUTE), ..at_most(1) }));
     shard.entry(vec![post("a").into(), post("b").into()]);

@@ -386,12 +386,12 @@ proptest! {
     }
 
     #[test]
-    fn a_run_of_sends_is_what_its_sends_are(steps in sends()) {
+    fn merged_sends_give_the_same_state_as_separate_sends(steps in sends()) {
         alike_however_divided(&steps)?;
     }
 
     #[test]
-    fn who_waits_for_the_outcomes_changes_nothing(steps in prop::collection::vec(step(), 1..80)) {
+    fn follower_apply_gives_the_same_state_as_leader_apply(steps in prop::collection::vec(step(), 1..80)) {
         let (mut leader, mut follower) = (Shard::new(), MemoryTables::default());
         for (command, wait, ..) in steps {
             leader.wait(wait);

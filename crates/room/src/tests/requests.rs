@@ -3,7 +3,7 @@ use super::harness::*;
 use crate::{Outcome, Refusal};
 
 #[test]
-fn a_request_sent_again_gets_the_first_outcome() {
+fn retried_request_gets_the_first_outcome() {
     let mut shard = Shard::with_room();
     let first = shard.run(request("r1", send(&["a"])));
     assert_eq!(first, sent(1, 2));
@@ -17,7 +17,7 @@ fn a_request_sent_again_gets_the_first_outcome() {
 }
 
 #[test]
-fn a_refusal_is_an_outcome_that_is_kept() {
+fn retry_of_a_refused_request_gets_the_same_refusal() {
     let mut shard = Shard::new();
     assert_eq!(shard.run(request("r1", send(&["a"]))), Outcome::Refused(Refusal::RoomNotFound));
     shard.run(create_room("room"));
@@ -25,7 +25,7 @@ fn a_refusal_is_an_outcome_that_is_kept() {
 }
 
 #[test]
-fn a_request_id_stands_for_one_operation() {
+fn reusing_a_request_id_for_another_operation_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(request("r1", send(&["a"])));
     assert_eq!(shard.run(request("r1", ack(&[(1, 1)]))), Outcome::Refused(Refusal::RequestIdReused));
@@ -38,7 +38,7 @@ fn a_request_id_stands_for_one_operation() {
 }
 
 #[test]
-fn a_request_id_is_forgotten_after_its_time() {
+fn request_id_expires_after_ten_minutes() {
     let mut shard = Shard::with_room();
     let before = shard.tables.dump().len();
     shard.run(request("r1", create_room("room")));

@@ -28,7 +28,7 @@ fn a_room_is_found_by_its_name_and_read_back() {
 }
 
 #[test]
-fn a_name_is_given_once() {
+fn creating_a_room_with_an_existing_name_is_refused() {
     let mut shard = Shard::with_room();
     assert_eq!(shard.run(create_room("room")), Outcome::Refused(Refusal::RoomExists));
     let second = RoomUid { slot: SLOT, number: RoomNumber(2) };
@@ -36,7 +36,7 @@ fn a_name_is_given_once() {
 }
 
 #[test]
-fn an_update_replaces_what_it_names_and_moves_the_etag() {
+fn room_update_replaces_the_given_fields_and_changes_the_etag() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"]));
     shard.wait(5);
@@ -77,7 +77,7 @@ fn a_deleted_room_is_gone_at_once_and_its_name_is_free() {
 }
 
 #[test]
-fn nothing_of_a_deleted_room_is_left() {
+fn purged_room_leaves_no_keys() {
     let mut shard = Shard::new();
     shard.run(create_room("other"));
     let before = shard.tables.dump();
@@ -109,7 +109,7 @@ fn nothing_of_a_deleted_room_is_left() {
 }
 
 #[test]
-fn a_room_that_is_half_removed_reads_as_if_empty() {
+fn reads_of_a_partly_purged_room_do_not_fail() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(push("d", &[(1, 0, 1)]));
@@ -133,7 +133,7 @@ fn a_room_that_is_half_removed_reads_as_if_empty() {
 }
 
 #[test]
-fn large_purges_do_not_hold_up_the_leases_of_others() {
+fn purging_large_rooms_does_not_delay_lease_expiry_in_other_rooms() {
     let mut shard = Shard::with_room();
     shard.run(send(&["mine"]));
     shard.lease(1);

@@ -14,7 +14,7 @@ fn attached(attachment: u64) -> Outcome {
 }
 
 #[test]
-fn a_frame_sent_again_gets_its_kept_outcome() {
+fn resent_frame_gets_its_stored_outcome() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, send(&["a"])));
     let refused = shard.run(frame(3, 0, ack(&[(9, 9)])));
@@ -29,7 +29,7 @@ fn a_frame_sent_again_gets_its_kept_outcome() {
 }
 
 #[test]
-fn a_lower_sequence_without_an_outcome_was_not_applied() {
+fn skipped_sequence_number_is_refused_as_not_applied() {
     let mut shard = Shard::with_room();
     shard.run(frame(5, 0, send(&["a"])));
     assert_eq!(shard.run(frame(4, 0, send(&["b"]))), NOT_APPLIED);
@@ -38,7 +38,7 @@ fn a_lower_sequence_without_an_outcome_was_not_applied() {
 }
 
 #[test]
-fn outcomes_are_forgotten_once_the_client_holds_them() {
+fn stored_outcomes_are_deleted_once_the_client_acknowledges_them() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     shard.entry(vec![frame(2, 0, send(&["b"])), frame(3, 0, send(&["c"]))]);
@@ -53,7 +53,7 @@ fn outcomes_are_forgotten_once_the_client_holds_them() {
 }
 
 #[test]
-fn a_client_cannot_hold_the_reply_of_a_frame_it_is_sending() {
+fn frame_cannot_acknowledge_its_own_reply() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, send(&["a"])));
     let ahead = shard.run(frame(2, 99, send(&["b"])));
@@ -62,7 +62,7 @@ fn a_client_cannot_hold_the_reply_of_a_frame_it_is_sending() {
 }
 
 #[test]
-fn a_client_that_never_acknowledges_is_bounded() {
+fn stored_outcomes_are_limited_for_a_client_that_never_acknowledges() {
     let mut shard = Shard::with_room();
     for entry in 0..20u64 {
         let frames = (1..=256).map(|index| frame(entry * 256 + index, 0, ack(&[(9, 9)])));
@@ -74,7 +74,7 @@ fn a_client_that_never_acknowledges_is_bounded() {
 }
 
 #[test]
-fn an_older_attachment_is_fenced_off() {
+fn frames_of_an_old_stream_are_refused_after_the_session_resumes() {
     let mut shard = Shard::with_room();
     shard.run(frame_of(1, 1, 0, send(&["a"])));
     let applied = shard.entry(vec![attach(1, START, true).into()]);
@@ -91,7 +91,7 @@ fn an_older_attachment_is_fenced_off() {
 }
 
 #[test]
-fn a_token_whose_welcome_was_lost_attaches_again() {
+fn resume_token_still_works_if_the_welcome_reply_was_lost() {
     let mut shard = Shard::with_room();
     shard.run(frame_of(1, 1, 0, send(&["a"])));
     assert_eq!(shard.run(attach(1, START, true)), attached(2));
@@ -132,7 +132,7 @@ fn a_resumed_session_without_a_record_fences_its_old_stream() {
 }
 
 #[test]
-fn an_expired_session_is_renewed_only_if_nothing_is_lost() {
+fn expired_session_is_renewed_only_without_unacknowledged_frames() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     let recorded = shard.tables.dump().len();
@@ -164,7 +164,7 @@ fn frames_and_attaching_keep_a_session_alive() {
 }
 
 #[test]
-fn a_token_as_old_as_the_record_always_finds_it() {
+fn session_record_exists_for_ten_minutes_after_its_token_was_issued() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     shard.wait(9 * MINUTE);
@@ -177,7 +177,7 @@ fn a_token_as_old_as_the_record_always_finds_it() {
 }
 
 #[test]
-fn leasing_and_timers_in_a_session_are_not_kept() {
+fn lease_frame_does_not_use_up_its_sequence_number() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, lease(1)));
     assert!(matches!(shard.run(frame(1, 0, send(&["a"]))), Outcome::Sent { first_item: 1, .. }));
@@ -196,7 +196,7 @@ fn sessions_do_not_share_sequences() {
 }
 
 #[test]
-fn a_session_that_deletes_its_room_leaves_nothing() {
+fn room_deleted_by_its_own_session_leaves_no_keys() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![frame(1, 0, send(&["a"])), frame(2, 0, delete_room()), advance(512).into()]);
     assert_eq!(applied.outcomes[1], Outcome::RoomDeleted { revision: Revision(3) });

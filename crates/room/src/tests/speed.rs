@@ -31,7 +31,7 @@ fn sends_leases_and_acks_keep_to_their_write_budget() {
 }
 
 #[test]
-fn items_that_ask_for_something_keep_to_their_write_budget() {
+fn items_with_options_stay_within_their_write_budget() {
     let mut shard = Shard::with_room();
     shard.run(send(&["first"]));
     let sends = (1..=256).map(|sequence| frame(sequence, 0, send_with(&["x"], || priority(1)))).collect();
@@ -70,7 +70,7 @@ fn with_consumers(level: FeatureLevel) -> Shard {
 }
 
 #[test]
-fn stream_event_reads_only_what_its_consumer_holds() {
+fn stream_event_reads_only_the_leases_of_its_consumer() {
     let mut shard = with_consumers(FeatureLevel::LATEST);
     for event in [StreamEvent::Disconnected, StreamEvent::Resumed, StreamEvent::Disconnected, StreamEvent::Started] {
         let read = shard.reads_of_command(stream_event("1000", event));
@@ -81,7 +81,7 @@ fn stream_event_reads_only_what_its_consumer_holds() {
 }
 
 #[test]
-fn first_stream_event_after_an_upgrade_makes_all_others_cheap() {
+fn first_stream_event_after_an_upgrade_indexes_the_leases_of_all_consumers() {
     let mut shard = with_consumers(FeatureLevel::FIRST);
     shard.level = FeatureLevel::LATEST;
     shard.run(stream_event("1", StreamEvent::Disconnected));
@@ -129,7 +129,7 @@ fn tell_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
 }
 
 #[test]
-fn speed_of_each_operation_is_told() {
+fn print_duration_of_each_operation() {
     tell_speed("push, one document, one client", |clock| push("d", &[(1, clock, clock + 1)]));
     tell_speed("push, one document, 16 clients", |number| {
         let clock = number / 16;

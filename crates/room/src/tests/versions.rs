@@ -72,7 +72,7 @@ fn pasts(shard: &Shard) -> usize {
 }
 
 #[test]
-fn a_version_tells_who_made_it_of_what() {
+fn version_records_its_author_label_and_size() {
     let mut shard = Shard::with_room();
     write(&mut shard, "a");
     shard.wait(7);
@@ -95,7 +95,7 @@ fn a_version_tells_who_made_it_of_what() {
 }
 
 #[test]
-fn an_automatic_version_is_made_of_what_is_new() {
+fn automatic_version_is_created_only_after_new_updates() {
     let mut shard = Shard::with_room();
     write(&mut shard, "a");
     assert_eq!(shard.run(save_automatically("d", 1)), created(3));
@@ -150,7 +150,7 @@ fn automatic_versions_are_thinned_out_by_age() {
 }
 
 #[test]
-fn versions_have_limits_and_make_room_where_nobody_saved_them() {
+fn version_limits_evict_automatic_versions_and_refuse_saved_ones() {
     let mut shard = Shard::with_room();
     for _ in 0..MAX_AUTOMATIC_VERSIONS + 5 {
         shard.wait(1);
@@ -176,7 +176,7 @@ fn versions_have_limits_and_make_room_where_nobody_saved_them() {
 }
 
 #[test]
-fn what_a_version_held_outlives_compaction() {
+fn version_content_survives_document_compaction() {
     let mut shard = Shard::with_room();
     for text in ["a", "b", "c", "d"] {
         write(&mut shard, text);
@@ -202,7 +202,7 @@ fn what_a_version_held_outlives_compaction() {
 }
 
 #[test]
-fn versions_go_with_their_document() {
+fn deleting_a_document_or_room_removes_its_versions() {
     for whole_room in [false, true] {
         let mut shard = Shard::with_room();
         for _ in 0..50 {
@@ -249,7 +249,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn every_version_reads_as_when_it_was_made(steps in prop::collection::vec(step(), 1..60)) {
+    fn every_version_keeps_the_content_it_had_at_creation(steps in prop::collection::vec(step(), 1..60)) {
         let mut shard = Shard::with_room();
         write(&mut shard, "begin");
         let (mut text, mut made) = ("begin".to_owned(), BTreeMap::new());

@@ -84,13 +84,13 @@ mod tests {
     }
 
     #[test]
-    fn two_states_of_one_position_are_refused() {
+    fn different_states_at_the_same_applied_index_are_a_violation() {
         assert!(differing(&groups(&[("host-0", 7, 1), ("host-1", 7, 1), ("host-2", 6, 9)])).is_empty());
         assert_eq!(differing(&groups(&[("host-0", 7, 1), ("host-1", 7, 2)])).len(), 1);
     }
 
     #[test]
-    fn who_is_behind_is_named() {
+    fn lagging_replica_is_reported() {
         assert!(behind(&groups(&[("host-0", 7, 1), ("host-1", 7, 2)])).is_empty());
         assert_eq!(behind(&groups(&[("host-0", 7, 1), ("host-1", 6, 1)])).len(), 1);
     }

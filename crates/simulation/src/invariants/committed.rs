@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_entries_at_one_index_are_refused() {
+    fn different_entries_at_the_same_index_are_a_violation() {
         let mut committed = Committed::default();
         assert_eq!(committed.compare("host-0", 1, 7, b"one"), None);
         assert_eq!(committed.compare("host-1", 1, 7, b"one"), None);

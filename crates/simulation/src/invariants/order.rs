@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_purge_ahead_of_the_state_is_refused() {
+    fn purged_or_applied_index_out_of_order_is_a_violation() {
         let mut replica = replica(1);
         (replica.purged, replica.applied, replica.last) = (Some(3), Some(5), Some(9));
         assert_eq!(check(&Sight { machine: "host-0", life: 1, replica: &replica }), None);

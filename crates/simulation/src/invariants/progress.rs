@@ -94,7 +94,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_term_that_goes_back_is_refused_unless_the_process_is_another() {
+    fn decreasing_term_is_a_violation_except_after_a_restart() {
         let mut progress = Progress::default();
         assert!(check(&mut progress, "host-0", 1, &replica(4)).is_empty());
         assert_eq!(check(&mut progress, "host-0", 1, &replica(3)).len(), 1);
@@ -102,7 +102,7 @@ pub mod tests {
     }
 
     #[test]
-    fn state_that_goes_back_is_refused() {
+    fn decreasing_commit_or_applied_index_is_a_violation() {
         let mut progress = Progress::default();
         let mut seen = replica(1);
         (seen.committed, seen.applied) = (Some(9), Some(8));
@@ -112,7 +112,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_leadership_belongs_to_one_process() {
+    fn two_processes_leading_the_same_term_is_a_violation() {
         let mut progress = Progress::default();
         let mut leader = replica(4);
         leader.leadership = Leadership::Leader { term: LeaderTerm { term: 4, leader: ReplicaId(1) } };

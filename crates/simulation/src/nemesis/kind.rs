@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_healed_disk_is_as_it_was() {
+    fn healing_a_disk_fault_restores_the_disk_speed() {
         let pace = Pace { sync: Duration::from_micros(500), hangs: false };
         for kind in Kind::ALL {
             assert_eq!(kind.healed(kind.harmed(pace)), pace, "{kind:?}");

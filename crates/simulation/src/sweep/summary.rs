@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_harness_that_failed_is_no_pass() {
+    fn harness_failure_counts_as_a_failed_seed() {
         let outcomes =
             [outcome(0, Finding::Nothing), outcome(1, Finding::Harness("?".into())), outcome(2, Finding::Nothing)];
         let summary = Summary::of(&outcomes, Duration::ZERO, &options());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn many_seeds_without_a_kind_of_fault_are_not_enough() {
+    fn large_sweep_fails_if_a_fault_kind_never_occurred() {
         let outcomes: Vec<Outcome> = (0..40).map(|seed| outcome(seed, Finding::Nothing)).collect();
         let summary = Summary::of(&outcomes, Duration::ZERO, &options());
         assert_eq!(summary.missing.len(), Kind::ALL.len());
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_that_let_leases_end_are_summed_up_and_need_no_other_operation() {
+    fn lease_expiry_runs_are_summed_and_need_no_operation_coverage() {
         let options = Options { expiries: Some(10), ..options() };
         let run = |leases, soonest_ms| Outcome {
             expired: Some(Expired { leases, counted: leases, soonest_ms, ..Expired::default() }),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_not_enough() {
+    fn sweep_without_seeds_fails() {
         assert_eq!(Summary::of(&[], Duration::ZERO, &options()).failed(), 1);
     }
 }

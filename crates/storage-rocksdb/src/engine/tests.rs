@@ -27,7 +27,7 @@ fn apply(engine: &RocksEngine, entry: u64) {
 
 /// RocksDB flushes by itself once a full disk has space again, including writes that the WAL has not synced.
 #[test]
-fn a_store_whose_sst_files_are_ahead_of_its_log_is_a_beginning_of_what_was_written() {
+fn store_with_sst_files_ahead_of_its_wal_recovers_a_prefix_of_writes() {
     let folder = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
     (1..=10).for_each(|entry| apply(&engine, entry));
@@ -53,7 +53,7 @@ fn a_store_whose_sst_files_are_ahead_of_its_log_is_a_beginning_of_what_was_writt
 
 /// After a crash, the WAL still has records for a range that a snapshot has replaced.
 #[test]
-fn a_replaced_range_does_not_get_back_what_the_log_still_has() {
+fn wal_replay_does_not_restore_old_keys_of_a_replaced_range() {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions { staged_write_bytes: 0, ..RocksOptions::default() };
     let engine = Arc::new(RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap());
@@ -74,7 +74,7 @@ fn a_replaced_range_does_not_get_back_what_the_log_still_has() {
 
 /// Flushes are rate-limited to a thousandth of the incoming write rate.
 #[test]
-fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
+fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions {
         lap_bytes: 64 << 10,
@@ -106,7 +106,7 @@ fn writes_and_syncs_do_not_wait_for_a_flush_and_clients_hear_of_the_backlog() {
 }
 
 #[test]
-fn reclaiming_gives_back_the_space_of_what_is_deleted_and_keeps_the_rest() {
+fn reclaim_frees_the_space_of_deleted_keys_and_keeps_the_rest() {
     const KEYS: u64 = 4_000;
     const VALUE_BYTES: usize = 4 << 10;
     let folder = tempfile::tempdir().unwrap();
@@ -136,7 +136,7 @@ fn reclaiming_gives_back_the_space_of_what_is_deleted_and_keeps_the_rest() {
 
 /// Simulates a host that only handles sends: it deletes stored retry results, whose keys are adjacent.
 #[test]
-fn some_deletions_beside_much_that_is_new_are_no_reason_to_merge() {
+fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
     let folder = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
     let state = engine.family(Family::State);
@@ -187,7 +187,7 @@ fn first_segment_bytes(lap_bytes: u64, min_segment_age: Duration) -> u64 {
 }
 
 #[test]
-fn young_segment_grows_to_five_times_the_length_of_an_old_one() {
+fn segment_below_the_minimum_age_grows_to_five_times_the_size_limit() {
     const LENGTH: u64 = 16 << 10;
     assert_eq!(first_segment_bytes(LENGTH, Duration::ZERO) / LENGTH, 1);
     assert_eq!(first_segment_bytes(LENGTH, Duration::MAX) / LENGTH, 5);

@@ -71,7 +71,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
 }
 
 #[test]
-fn an_empty_segment_and_one_that_is_not_synced_go_on() {
+fn empty_or_unsynced_segment_is_not_rotated() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     assert!(!wal.next_segment());
@@ -85,7 +85,7 @@ fn an_empty_segment_and_one_that_is_not_synced_go_on() {
 }
 
 #[test]
-fn a_closed_log_holds_nothing() {
+fn closed_wal_replays_no_records() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     (1..=3).for_each(|number| add(&wal, &batch(number)));
@@ -96,7 +96,7 @@ fn a_closed_log_holds_nothing() {
 }
 
 #[test]
-fn a_log_goes_on_after_a_crash_without_the_records_that_the_crash_undid() {
+fn wal_continues_after_a_crash_without_its_unsynced_records() {
     let folder = tempfile::tempdir().unwrap();
     let mut written = 0;
     for crash in 0..9u64 {
@@ -117,7 +117,7 @@ fn a_log_goes_on_after_a_crash_without_the_records_that_the_crash_undid() {
 
 /// A power cut may keep the records of a new segment and lose its header.
 #[test]
-fn a_segment_that_a_crash_undid_never_comes_back() {
+fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     add(&wal, &batch(1));
@@ -142,7 +142,7 @@ fn a_segment_that_a_crash_undid_never_comes_back() {
 /// After corrupting any byte, replay returns a prefix of the writes or reports damage. A synced record is lost silently
 /// only if no record follows it.
 #[test]
-fn damage_is_noticed_unless_it_hits_what_may_be_torn() {
+fn wal_corruption_is_detected_unless_it_looks_like_a_torn_tail() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     for number in 1..=30 {
@@ -186,7 +186,7 @@ fn damage_is_noticed_unless_it_hits_what_may_be_torn() {
 }
 
 #[test]
-fn a_log_of_a_newer_format_is_refused_and_not_condemned() {
+fn wal_of_a_newer_format_is_refused_but_not_reported_as_damaged() {
     let folder = tempfile::tempdir().unwrap();
     drop(begin(folder.path()));
     let path = path(folder.path(), 1);
@@ -200,7 +200,7 @@ fn a_log_of_a_newer_format_is_refused_and_not_condemned() {
 
 /// An in-process test cannot drop the operating system's cache, so it counts the syncs instead.
 #[test]
-fn records_are_on_the_disk_when_a_sync_returns_and_a_segment_costs_no_sync_of_its_own() {
+fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
     static SYNCS: AtomicUsize = AtomicUsize::new(0);
     let syncs = || SYNCS.load(Ordering::Relaxed);
     let folder = tempfile::tempdir().unwrap();

@@ -58,7 +58,7 @@ fn a_crash_may_keep_any_prefix_of_the_unsynced_batches() {
 }
 
 #[test]
-fn what_a_crash_left_survives_the_next_one() {
+fn writes_kept_by_one_crash_survive_the_next_crash() {
     let engine = MemoryEngine::new();
     engine.write(put("a", "1")).unwrap();
     engine.crash_keeping(usize::MAX);
@@ -81,7 +81,7 @@ fn a_view_from_before_a_crash_fails() {
 }
 
 #[test]
-fn old_versions_are_forgotten_once_nobody_can_ask_for_them() {
+fn old_versions_are_dropped_once_synced_and_no_view_reads_them() {
     let engine = Arc::new(MemoryEngine::new());
     for round in 0..10 {
         engine.write(put("a", &round.to_string())).unwrap();
@@ -102,7 +102,7 @@ fn old_versions_are_forgotten_once_nobody_can_ask_for_them() {
 }
 
 #[test]
-fn an_unfinished_scan_holds_its_moment_and_lets_go_of_it() {
+fn open_scan_pins_its_versions_until_dropped() {
     let engine = MemoryEngine::new();
     let mut batch = WriteBatch::new();
     for number in 0..3 * SCAN_CHUNK as u32 {
@@ -122,7 +122,7 @@ fn an_unfinished_scan_holds_its_moment_and_lets_go_of_it() {
 }
 
 #[test]
-fn letting_go_of_a_view_does_not_make_its_successors_durable() {
+fn dropping_a_view_does_not_make_later_writes_durable() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("a", "1")).unwrap();
     engine.sync().unwrap();
@@ -141,7 +141,7 @@ fn staged(engine: &Arc<MemoryEngine>, key: &str) -> Box<dyn Staging> {
 }
 
 #[test]
-fn an_installation_survives_a_crash_with_all_before_it() {
+fn installed_range_and_earlier_writes_survive_a_crash() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("s old", "1")).unwrap();
     engine.write(put("before", "1")).unwrap();

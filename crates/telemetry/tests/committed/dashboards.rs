@@ -96,7 +96,7 @@ impl Named {
 }
 
 #[test]
-fn names_are_found_in_queries() {
+fn promql_parser_extracts_metric_and_label_names() {
     let named = |metrics: &[&str], labels: &[&str]| Named {
         metrics: metrics.iter().map(|name| (*name).to_owned()).collect(),
         labels: labels.iter().map(|name| (*name).to_owned()).collect(),
@@ -110,7 +110,7 @@ fn names_are_found_in_queries() {
 }
 
 #[test]
-fn every_query_uses_the_registry() {
+fn dashboard_queries_use_only_registered_metrics_and_labels() {
     let series = series();
     let dashboards = dashboards();
     assert!(dashboards.len() >= 2);
@@ -139,7 +139,7 @@ fn every_query_uses_the_registry() {
 }
 
 #[test]
-fn panels_have_a_place_and_a_number_of_their_own() {
+fn dashboard_panels_have_unique_ids_and_do_not_overlap() {
     for (path, dashboard) in dashboards() {
         let (mut numbers, mut cells) = (BTreeSet::new(), BTreeSet::new());
         for panel in dashboard["panels"].as_array().unwrap() {

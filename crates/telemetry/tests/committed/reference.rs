@@ -47,7 +47,7 @@ fn the_reference_matches_the_registry() {
 }
 
 #[test]
-fn what_the_page_says_of_labels_holds() {
+fn registry_labels_match_the_documented_list() {
     let mut names: Vec<&str> = Vec::new();
     for metric in SECTIONS.iter().flat_map(|section| section.metrics) {
         assert!(!metric.meaning.contains('|'), "{} would break its row", metric.name);

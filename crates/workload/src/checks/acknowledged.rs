@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_message_shows_and_an_unknown_one_may_be_missing() {
+    fn missing_message_is_a_violation_unless_its_outcome_was_unknown() {
         let story = || Story::begin().then(post(1, 1), done(5)).then(post(1, 2), unknown());
         assert!(messages(&story().log(&[(5, value(1, 1))]).end(), 0).is_empty());
         assert!(messages(&story().log(&[(5, value(1, 1)), (7, value(1, 2))]).end(), 0).is_empty());
@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn another_message_at_its_revision_shows() {
+    fn different_message_at_the_acknowledged_revision_is_a_violation() {
         let story = Story::begin().then(post(1, 1), done(5)).log(&[(5, value(2, 1)), (6, value(1, 1))]);
         assert_eq!(messages(&story.end(), 0).len(), 1);
     }

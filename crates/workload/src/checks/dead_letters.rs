@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_dies_after_its_attempts_or_when_it_is_rejected() {
+    fn dead_letter_after_max_attempts_or_rejection_is_valid() {
         assert_eq!(dead(delivered(MAX_ATTEMPTS), MAX_ATTEMPTS, Death::TooManyAttempts), Vec::<String>::new());
         assert_eq!(
             dead(delivered(1), MAX_ATTEMPTS, Death::TooManyAttempts),
@@ -176,14 +176,14 @@ mod tests {
     }
 
     #[test]
-    fn a_death_without_a_reason_shows() {
+    fn dead_letter_with_an_unjustified_reason_is_a_violation() {
         assert_eq!(dead(delivered(1), 1, Death::TooManyAttempts).len(), 1);
         assert_eq!(dead(delivered(1), 1, Death::Rejected).len(), 1);
         assert_eq!(dead(delivered(2).reject(delivery(1, 1), 4), 2, Death::Rejected).len(), 2, "another attempt");
     }
 
     #[test]
-    fn an_item_that_is_tried_too_often_shows() {
+    fn too_many_deliveries_of_an_item_are_a_violation() {
         let most = MAX_ATTEMPTS * DELIVERIES_PER_ATTEMPT;
         assert_eq!(check(&delivered(most + 1).end(), 0).len(), 1);
         assert_eq!(check(&delivered(most).end(), 0), Vec::<String>::new());
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_is_not_both_dead_and_acknowledged() {
+    fn acknowledged_item_among_dead_letters_is_a_violation() {
         let acked = delivered(2).ack(delivery(1, 2), AckResult::Acked, 8);
         assert_eq!(dead(acked, 2, Death::TooManyAttempts).len(), 1);
         let stale = delivered(2).ack(delivery(1, 2), AckResult::Stale, 8);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dead_is_not_delivered() {
+    fn delivery_after_dead_lettering_is_a_violation() {
         let later = || delivered(1).receive(value(1, 1), delivery(1, 2), 1, 12);
         assert_eq!(dead(later(), 2, Death::TooManyAttempts).len(), 1);
         let handed = delivered(2).handed(7, value(1, 1), delivery(1, 2), 1, Some(10));
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_says_where_it_was_and_how_it_came_to_that() {
+    fn dead_letter_with_wrong_origin_or_failure_list_is_a_violation() {
         assert_eq!(otherwise(|_| {}), 0);
         assert_eq!(otherwise(|letter| letter.queue = "work".to_owned()), 1);
         assert_eq!(otherwise(|letter| letter.item = 2), 1);

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_comes_when_its_delay_is_over() {
+    fn delivery_before_the_send_delay_ends_is_a_violation() {
         let sent = || Story::begin().send_with(LATER, 1, 1, 1, 1);
         assert!(received(sent().wait_ms(6_000), 1).is_empty());
         assert!(received(sent().wait_ms(4_000), 1).is_empty(), "within the allowance");
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_that_was_given_back_waits_as_long_as_it_was_told_to() {
+    fn delivery_before_the_nack_delay_ends_is_a_violation() {
         let sent = || Story::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2);
         let back = |result| sent().nack(delivery(1, 1), Some(6_000), result, 3);
         assert!(received(back(AckResult::Acked).wait_ms(6_000), 2).is_empty());

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_that_nobody_can_have_deserved_shows() {
+    fn error_that_the_workload_cannot_cause_is_a_violation() {
         let limited = Story::begin().then(post(1, 1), refused("OVERLOADED"));
         assert!(check(&limited.end(), 0).is_empty());
         let ack = Call::Ack { queue: 0, deliveries: vec![delivery(1, 1)] };
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_may_be_missing_until_somebody_typed_into_it() {
+    fn document_not_found_is_a_violation_after_an_acknowledged_push() {
         let read = || Call::DescribeDocument { document: 0 };
         let early = Story::begin().then(read(), refused("DOCUMENT_NOT_FOUND")).then(push(1, 1), done(1));
         assert!(check(&early.end(), 0).is_empty());

@@ -210,14 +210,14 @@ mod tests {
     use crate::history::{Fault, ItemOptions};
 
     #[test]
-    fn a_run_in_which_nothing_happened_proves_nothing() {
+    fn empty_run_is_not_enough_evidence() {
         let verdict = judge(&Story::begin().end(), &Demand::new(1));
         let Verdict::NotEnoughEvidence(_, missing) = verdict else { panic!("{verdict:?}") };
         assert!(missing.iter().any(|what| what.contains("push: 0 acknowledged")), "{missing:?}");
     }
 
     #[test]
-    fn a_run_without_dead_letters_proves_nothing_of_them() {
+    fn missing_dead_letters_duplicates_and_stream_deliveries_are_reported() {
         let missing = |history: &History| Demand::new(1).missing(history, &Tally::of(history));
         let sights = |history: &History, what: &str| missing(history).iter().any(|lacks| lacks.starts_with(what));
         let bare = Story::begin().end();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_large_items_proves_nothing_of_them() {
+    fn required_large_items_are_reported_when_missing() {
         let missing = |options| {
             let history = Story::begin().send_with(options, 1, 1, 1, 1).end();
             let missing = Demand::new(0).large_items(1).missing(&history, &Tally::of(&history));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_never_happened_is_missed() {
+    fn required_fault_is_reported_when_missing() {
         let mut history = Story::begin().end();
         let demand = Demand::new(0).and("power cut", 1);
         assert!(demand.missing(&history, &Tally::of(&history)).iter().any(|what| what.starts_with("power cut")));
@@ -253,13 +253,13 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_counts_however_little_happened() {
+    fn violation_takes_precedence_over_missing_evidence() {
         let lost = Story::begin().then(post(1, 1), done(1)).end();
         assert!(matches!(judge(&lost, &Demand::new(1_000)), Verdict::Violations(..)));
     }
 
     #[test]
-    fn unknown_operations_are_counted_as_such() {
+    fn operations_with_unknown_outcome_are_counted_separately() {
         let history =
             Story::begin().then(post(1, 1), done(1)).then(post(1, 2), unknown()).log(&[(1, value(1, 1))]).end();
         let tally = Tally::of(&history);

@@ -38,13 +38,13 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_heard_the_log_up_to_its_cursor_is_well() {
+    fn subscriber_with_the_whole_log_up_to_its_cursor_is_valid() {
         let story = Story::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
         assert_eq!(check(&story.end(), 0), Vec::<String>::new());
     }
 
     #[test]
-    fn what_is_missing_doubled_swapped_or_invented_shows() {
+    fn missing_duplicate_reordered_or_extra_message_is_a_violation() {
         let [first, second, third] = log();
         for told in [
             vec![first, third],

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_comes_once_the_one_before_is_settled() {
+    fn next_group_item_after_ack_or_dead_letter_is_valid() {
         let acked = second(begun().ack(delivery(1, 1), AckResult::Acked, 4), 5);
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
         let dead = second(begun(), 5).dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 4);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn two_at_once_show() {
+    fn two_items_of_a_group_in_flight_are_a_violation() {
         assert_eq!(check(&second(begun(), 4).end(), 0).len(), 1);
         assert_eq!(check(&second(begun().ack(delivery(1, 1), AckResult::Stale, 4), 5).end(), 0).len(), 1);
         let late = second(begun(), 4).ack(delivery(1, 1), AckResult::Acked, 5);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn items_out_of_their_order_show() {
+    fn group_items_delivered_out_of_order_are_a_violation() {
         let sent = || Story::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
         let swapped = second(sent(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         let swapped = swapped.receive(value(1, 1), delivery(1, 1), 1, 5).ack(delivery(1, 1), AckResult::Acked, 6);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_whose_send_was_not_heard_of_has_its_place_by_its_number() {
+    fn item_with_unknown_send_outcome_is_ordered_by_its_number() {
         let story = || Story::begin().then(send_of(GROUPED, value(1, 1)), unknown()).send_with(GROUPED, 1, 2, 2, 2);
         let fine = second(story(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         assert_eq!(check(&fine.end(), 0), Vec::<String>::new());

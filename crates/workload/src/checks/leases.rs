@@ -187,27 +187,27 @@ mod tests {
     }
 
     #[test]
-    fn one_lease_after_the_other_is_well() {
+    fn consecutive_leases_are_valid() {
         let story = again(held().wait_ms(5_100), 2, 4).ack(delivery(1, 1), AckResult::Stale, 5);
         let story = story.ack(delivery(1, 2), AckResult::Acked, 6);
         assert_eq!(check(&story.end(), 0), Vec::<String>::new());
     }
 
     #[test]
-    fn two_holders_show() {
+    fn overlapping_leases_are_a_violation() {
         assert_eq!(check(&again(held().wait_ms(6_000), 1, 4).end(), 0).len(), 1, "the same attempt");
         assert_eq!(check(&again(held().wait_ms(6_000), 2, 2).end(), 0).len(), 1, "no later revision");
         assert_eq!(check(&again(held(), 2, 4).end(), 0).len(), 1, "before the first lease can have ended");
     }
 
     #[test]
-    fn an_acknowledgement_with_an_old_lease_shows() {
+    fn successful_ack_of_a_superseded_delivery_is_a_violation() {
         let story = again(held().wait_ms(6_000), 2, 4).ack(delivery(1, 1), AckResult::Acked, 5);
         assert_eq!(check(&story.end(), 0).len(), 1);
     }
 
     #[test]
-    fn a_lease_that_ends_early_shows() {
+    fn lease_that_expires_early_is_a_violation() {
         let stale = || held().ack(delivery(1, 1), AckResult::Stale, 3);
         assert_eq!(check(&stale().end(), 0).len(), 1);
         assert!(check(&held().wait_ms(4_000).ack(delivery(1, 1), AckResult::Stale, 3).end(), 0).is_empty());
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn how_soon_a_lease_was_followed_by_another_is_told() {
+    fn shortest_gap_from_lease_expiry_to_redelivery_is_reported() {
         assert_eq!(soonest(&held().end(), 0), None);
         // Each receive is answered 1 ms after its invocation, and the second starts 6 s after the first.
         assert_eq!(soonest(&again(held().wait_ms(6_000), 2, 4).end(), 0), Some(1_003_000));
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_that_was_given_back_may_go_on_at_once() {
+    fn nacked_item_may_be_redelivered_immediately() {
         let given_back = || held().nack(delivery(1, 1), None, AckResult::Acked, 3);
         assert_eq!(check(&again(given_back(), 2, 4).end(), 0), Vec::<String>::new());
         let unheard = held().then(nack(delivery(1, 1), None), unknown());
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn an_extended_lease_ends_when_it_was_extended_to() {
+    fn extended_lease_expires_at_its_new_deadline() {
         let extended = |ms| held().wait_ms(3_000).extend(delivery(1, 1), ms, AckResult::Acked, 2);
         assert_eq!(check(&again(extended(5_000).wait_ms(5_000), 2, 4).end(), 0), Vec::<String>::new());
         assert_eq!(check(&again(extended(5_000).wait_ms(2_500), 2, 4).end(), 0).len(), 1, "as if not extended");
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_may_be_handed_again_what_it_holds_and_nobody_else() {
+    fn stream_may_repeat_a_delivery_only_to_the_consumer_holding_it() {
         let sent = || Story::begin().send(1, 1, 1, 1);
         let twice = by_stream(by_stream(sent(), 1, Some(2)), 1, None);
         assert_eq!(check(&twice.end(), 0), Vec::<String>::new());

@@ -70,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_that_forgets_an_acknowledged_push_is_refused() {
+    fn read_without_an_acknowledged_push_is_a_violation() {
         let story = || Story::begin().then(push(1, 1), done(1)).describe("[w1-1]", 1);
         assert!(check(&story().end(), 0).is_empty());
         assert_eq!(check(&story().describe("", 1).end(), 0).len(), 1);
     }
 
     #[test]
-    fn a_push_that_nobody_knows_of_may_show_late_and_then_for_good() {
+    fn push_with_unknown_outcome_may_appear_late_but_must_then_stay() {
         let story = || Story::begin().then(push(1, 1), unknown()).describe("", 1).describe("[w1-1]", 2);
         assert!(check(&story().end(), 0).is_empty());
         assert_eq!(check(&story().describe("", 3).end(), 0).len(), 1);

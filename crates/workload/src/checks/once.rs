@@ -103,7 +103,7 @@ mod tests {
     use crate::history::{Death, ItemOptions};
 
     #[test]
-    fn one_effect_is_accepted() {
+    fn writes_that_take_effect_once_are_valid() {
         let again = Call::Post { value: value(1, 1), again: true };
         let story = Story::begin()
             .then(post(1, 1), done(1))
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_effect_shows() {
+    fn write_that_takes_effect_twice_is_a_violation() {
         let twice = Story::begin().log(&[(1, value(1, 1)), (2, value(1, 1))]);
         assert_eq!(check(&twice.end(), 0).len(), 1);
         let again = Call::Post { value: value(1, 1), again: true };
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_id_has_one_item() {
+    fn two_items_for_one_message_id_are_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let once = || Story::begin().send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_after_an_answer_has_a_higher_revision() {
+    fn write_after_a_reply_must_have_a_higher_revision() {
         let good = Story::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(5)).then(post(2, 1), done(6));
         assert!(real_time(&good.end(), 0).is_empty());
         let lost = Story::begin().then(post(1, 1), done(5)).then(post(2, 1), done(5));
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_a_deposed_leader_shows() {
+    fn stale_read_from_a_deposed_leader_is_a_violation() {
         let stale = Story::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(4));
         assert_eq!(real_time(&stale.end(), 0).len(), 1);
         // A read that is concurrent with the write may miss it.
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_keeps_its_first_revision() {
+    fn retried_post_may_return_its_original_revision() {
         let again = Call::Post { value: value(1, 1), again: true };
         let story = Story::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
         assert!(real_time(&story.end(), 0).is_empty());

@@ -91,7 +91,7 @@ mod tests {
     use crate::history::{Death, ItemOptions};
 
     #[test]
-    fn what_was_asked_and_not_refused_may_be_there() {
+    fn data_from_acknowledged_or_unknown_writes_is_valid() {
         let story = Story::begin()
             .then(post(1, 1), done(1))
             .then(post(1, 2), unknown())
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_or_never_asked_is_a_phantom() {
+    fn rejected_or_never_written_data_is_a_violation() {
         let refused_message = Story::begin().then(post(1, 1), refused("TOO_LARGE")).log(&[(1, value(1, 1))]);
         assert_eq!(check(&refused_message.end(), 0).len(), 1);
         assert_eq!(check(&Story::begin().log(&[(1, value(9, 9))]).end(), 0).len(), 1);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_that_was_refused_and_sent_again_is_none() {
+    fn rejected_item_is_valid_only_if_it_was_resent() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let refused = || Story::begin().then(send_of(named, value(3, 1)), refused("OVERLOADED"));
         let again = refused().send_with(named, 3, 1, 1, 1).receive(value(3, 1), delivery(1, 1), 1, 2);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_byte_is_a_phantom() {
+    fn corrupted_body_or_token_is_a_violation() {
         let mut history = Story::begin().then(post(1, 1), done(1)).log(&[(1, value(1, 1))]).end();
         history.endings[0].log[0].value = None;
         assert_eq!(check(&history, 0).len(), 1);

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn delivered_and_acknowledged_is_well() {
+    fn delivered_and_acknowledged_item_is_valid() {
         let acked = delivered().ack(delivery(1, 1), AckResult::Acked, 3).left(0);
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
         let again = delivered().receive(value(1, 1), delivery(1, 2), 1, 3).ack(delivery(1, 2), AckResult::Acked, 4);
@@ -180,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_item_shows() {
+    fn lost_item_is_a_violation() {
         assert_eq!(check(&sent().left(0).end(), 0).len(), 1, "never delivered");
         assert_eq!(check(&delivered().left(0).end(), 0).len(), 1, "gone without an acknowledgement");
         assert_eq!(check(&sent().left(1).end(), 0).len(), 1, "stuck");
     }
 
     #[test]
-    fn an_item_that_comes_back_after_its_acknowledgement_shows() {
+    fn redelivery_after_an_ack_is_a_violation() {
         let acked = || delivered().ack(delivery(1, 1), AckResult::Acked, 3);
         let back = acked().receive(value(1, 1), delivery(1, 2), 1, 4).left(0);
         assert!(!check(&back.end(), 0).is_empty());
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_is_what_was_sent() {
+    fn delivery_that_differs_from_the_send_is_a_violation() {
         let acked = |story: Story| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0).end();
         let other = sent().receive(value(2, 2), delivery(1, 1), 1, 2);
         assert_eq!(check(&acked(other), 0).len(), 1);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_stream_hands_out_counts_as_delivered() {
+    fn stream_deliveries_are_checked_like_received_ones() {
         let handed = |revision| sent().handed(7, value(1, 1), delivery(1, 1), 1, revision);
         assert_eq!(check(&handed(Some(2)).left(0).end(), 0).len(), 1, "gone without an acknowledgement");
         let acked = |story: Story| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0);
@@ -223,14 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_letter_is_not_lost() {
+    fn dead_lettered_item_does_not_count_as_lost() {
         let dead = |story: Story| story.dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 3).left(0);
         assert_eq!(check(&dead(delivered()).end(), 0), Vec::<String>::new());
         assert_eq!(check(&dead(sent()).end(), 0), Vec::<String>::new(), "nobody heard of its deliveries");
     }
 
     #[test]
-    fn what_was_acknowledged_is_not_given_back() {
+    fn successful_nack_after_an_ack_is_a_violation() {
         let given_back = || delivered().nack(delivery(1, 1), None, AckResult::Acked, 3);
         let again = given_back().receive(value(1, 1), delivery(1, 2), 1, 4).ack(delivery(1, 2), AckResult::Acked, 5);
         assert_eq!(check(&again.left(0).end(), 0), Vec::<String>::new());
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_left_out_as_known_is_there() {
+    fn deduplicated_send_without_an_original_item_is_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let doubtful =
             || Story::begin().then(send_of(named, value(1, 1)), unknown()).duplicate(named, value(1, 1), 1, 2);

@@ -114,7 +114,7 @@ mod tests {
     use crate::history::{Death, ItemOptions, Outcome};
 
     #[test]
-    fn a_document_holds_what_its_revision_says() {
+    fn document_read_must_contain_exactly_the_pushes_up_to_its_revision() {
         let story = || Story::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
         assert!(check(&story().describe("[w1-1][w2-1]", 3).end(), 0).is_empty());
         assert!(check(&story().describe("[w1-2][w1-1][w2-1]", 3).end(), 0).is_empty());
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_as_long_as_it_can_be() {
+    fn queue_size_outside_the_possible_range_is_a_violation() {
         let story = || {
             let sent = Story::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
             sent.ack(delivery(1, 1), AckResult::Acked, 4)
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_left_out_and_what_died_does_not_count() {
+    fn queue_size_excludes_duplicates_and_dead_letters() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let sent = || Story::begin().send_with(named, 1, 1, 1, 1).duplicate(named, value(1, 1), 1, 1).send(1, 2, 2, 2);
         assert!(size(sent(), 2).is_empty());

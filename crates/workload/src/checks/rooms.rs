@@ -99,21 +99,21 @@ mod tests {
     }
 
     #[test]
-    fn a_room_that_was_deleted_is_absent() {
+    fn reading_a_deleted_room_successfully_is_a_violation() {
         let story = [(create(1), ErrandTold::Done), (GET, ErrandTold::Label(1)), (DELETE, ErrandTold::Done)];
         assert!(told(&[&story[..], &[(GET, ErrandTold::Absent)]].concat()).is_empty());
         assert_eq!(told(&[&story[..], &[(GET, ErrandTold::Label(1))]].concat()).len(), 1);
     }
 
     #[test]
-    fn of_two_updates_with_one_condition_one_is_done() {
+    fn only_one_of_two_updates_with_the_same_etag_may_succeed() {
         let story = [(create(1), ErrandTold::Done), (update(2, 1), ErrandTold::Done)];
         assert!(told(&[&story[..], &[(update(3, 1), ErrandTold::Mismatch)]].concat()).is_empty());
         assert_eq!(told(&[&story[..], &[(update(3, 1), ErrandTold::Done)]].concat()).len(), 1);
     }
 
     #[test]
-    fn what_nobody_knows_of_may_have_happened() {
+    fn delete_with_unknown_outcome_may_take_effect_late() {
         let unknown = || ErrandTold::Unknown("no answer in time".to_owned());
         let story = [(create(1), ErrandTold::Done), (DELETE, unknown())];
         assert!(told(&[&story[..], &[(GET, ErrandTold::Label(1)), (GET, ErrandTold::Absent)]].concat()).is_empty());

@@ -43,7 +43,7 @@ mod tests {
     use crate::history::{AckResult, Answer, Outcome};
 
     #[test]
-    fn frames_in_flight_keep_their_order() {
+    fn pipelined_session_writes_applied_out_of_order_are_a_violation() {
         let burst = |first, second| {
             Story::begin()
                 .during(1, 9, Some(1), post(1, 1), done(first))

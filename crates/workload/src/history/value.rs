@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_with_one_flipped_bit_is_nobodys() {
+    fn body_with_a_flipped_bit_does_not_parse() {
         for body in [value(3, 17).body(), value(3, 17).body_of(1 << 10)] {
             assert_eq!(Value::of_body(&body), Some(value(3, 17)));
             for index in 0..body.len() {
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_of_another_length_is_nobodys() {
+    fn truncated_extended_or_spliced_body_does_not_parse() {
         let body = value(3, 17).body_of(64 << 10);
         assert_eq!((body.len(), Value::of_body(&body)), (64 << 10, Some(value(3, 17))));
         for length in [body.len() - 1, body.len() / 2, 20, 11, 5, 1] {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn small_bodies_are_small_and_of_many_lengths() {
+    fn small_body_lengths_vary_within_their_bounds() {
         let mut lengths: Vec<usize> = (1..=1_000).map(|serial| value(1, serial).body().len()).collect();
         lengths.sort_unstable();
         lengths.dedup();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_written_one_way() {
+    fn non_canonical_value_strings_are_rejected() {
         for odd in ["w01-1", "w+1-1", "1-1", "w1", "w1-", "w1-1 ", ""] {
             assert!(odd.parse::<Value>().is_err(), "{odd:?}");
         }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_between_tokens_is_found() {
+    fn text_between_tokens_is_reported_as_invalid() {
         let text = "[w1-1][w1-2]x[w2-1][w2";
         let found = tokens(text);
         assert_eq!(found[..2], [Ok(value(1, 1)), Ok(value(1, 2))]);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_a_text_are_kept_as_runs() {
+    fn token_values_are_stored_as_serial_ranges() {
         let values = Values::of_text("[w2-5][w1-1][w1-2][w1-4][w1-3][w2-7]");
         assert_eq!(values.runs, [(1, 1, 4), (2, 5, 5), (2, 7, 7)]);
         assert_eq!(values.iter().count(), 6);

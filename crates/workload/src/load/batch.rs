@@ -129,12 +129,12 @@ mod tests {
     }
 
     #[test]
-    fn a_load_without_large_items_sends_none() {
+    fn large_send_rate_of_zero_produces_no_large_items() {
         assert!(chosen(0).iter().all(|batch| batch.large_bytes() == 0));
     }
 
     #[test]
-    fn what_is_sent_again_keeps_its_size() {
+    fn resent_items_keep_their_size() {
         let again = ItemOptions { again: true, large_bytes: Some(MAX_ITEM_BYTES as u32), ..ItemOptions::default() };
         let mut sizes = Sizes::new(7, 1_000);
         for _ in 0..100 {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_item_is_received_as_its_value() {
+    fn large_item_body_parses_back_to_its_value() {
         let mut one = batch(1);
         one.0[0].1.large_bytes = Some(16 << 10);
         let request = one.request("rooms/room", 0, String::new());

@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_further_attempt_is_a_lease_that_ended() {
+    fn each_redelivery_counts_as_one_expired_lease() {
         let ended = Ended { attempts: Mutex::default(), leases: AtomicU64::new(0), wanted: 4, enough: Notify::new() };
         for (room, item, attempt) in [(0, 1, 1), (0, 1, 3), (0, 1, 2), (1, 1, 2), (0, 2, 1)] {
             ended.note(room, Delivery { item, attempt });

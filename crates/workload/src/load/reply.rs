@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_answer_is_unknown_and_a_reasoned_refusal_is_none() {
+    fn lost_reply_is_unknown_and_rejection_with_a_reason_is_refused() {
         for status in [
             Status::unavailable("connection reset"),
             Status::deadline_exceeded("late"),

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metadata_becomes_names_and_kinds() {
+    fn cargo_metadata_is_parsed_into_packages_and_dependency_kinds() {
         let metadata = serde_json::json!({
             "packages": [{"id": "a 1", "name": "a"}, {"id": "b 1", "name": "b"}],
             "workspace_members": ["a 1"],
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_takes_development_edges_at_the_first_step_only() {
+    fn path_follows_dev_dependencies_only_for_the_first_edge() {
         let graph = Graph::of(&["a"], &[("a", "b", Kind::Development), ("b", "c", Kind::Development)]);
         assert_eq!(graph.path("a", "b", &[Kind::Development]), Some(vec!["a".to_owned(), "b".to_owned()]));
         assert_eq!(graph.path("a", "c", &[Kind::Development]), None);

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn only_as_much_as_necessary_is_left_out() {
+    fn reduce_removes_only_as_many_values_as_needed() {
         let (larger, large) = ("x".repeat(300), "y".repeat(200));
         let state = format!(r#"{{"a":"{larger}","b":"{large}","c":[1,2]}}"#);
         assert_eq!(reduce(&state, 250), format!(r#"{{"b":"{large}","c":[1,2]}}"#));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_reduced_says_that_its_client_is_there() {
+    fn irreducible_state_becomes_an_empty_object() {
         for state in ["x".repeat(100), format!("\"{}\"", "x".repeat(100)), format!("{{\"{}\":{{}}}}", "x".repeat(100))]
         {
             assert_eq!(reduce(&state, 50), PRESENT, "{state}");
@@ -83,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_reduced_state_fits(
+        fn reduced_state_is_a_json_object_within_the_size_limit(
             fields in proptest::collection::btree_map("[a-z\"é]{0,8}", "[a-z\"\\\\é]{0,40}", 0..20),
             max in 2_usize..400,
         ) {

@@ -111,7 +111,7 @@ fn update(update: &'static [u8], part: u32, more: bool) -> Kind {
 }
 
 #[test]
-fn an_editor_gets_what_it_lacks_and_is_asked_for_what_the_room_lacks() {
+fn initial_sync_sends_missing_updates_then_step_2_then_step_1() {
     let mut desk = opened(Dialect::YWebsocket, false);
     assert!(matches!(&desk.frames()[..], [(0, Request::Hello(hello))] if hello.room == "rooms/r"));
     desk.hear(Message::SyncStep1(&[1, 7, 9]));
@@ -125,7 +125,7 @@ fn an_editor_gets_what_it_lacks_and_is_asked_for_what_the_room_lacks() {
 }
 
 #[test]
-fn what_comes_before_the_answer_is_in_the_answer() {
+fn updates_sent_before_sync_step_2_are_not_pushed_separately() {
     let mut desk = opened(hocuspocus(), false);
     desk.hear(Message::SyncStep1(&[0])).live();
     desk.frames();
@@ -142,7 +142,7 @@ fn what_comes_before_the_answer_is_in_the_answer() {
 }
 
 #[test]
-fn an_update_that_builds_on_something_missing_has_the_editor_asked_again() {
+fn update_with_missing_dependencies_triggers_a_new_sync() {
     let mut desk = opened(hocuspocus(), false);
     desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
     let pushes = desk.pushes();
@@ -157,7 +157,7 @@ fn an_update_that_builds_on_something_missing_has_the_editor_asked_again() {
 }
 
 #[test]
-fn an_editor_that_never_brings_what_is_missing_is_sent_away() {
+fn editor_is_closed_after_too_many_failed_syncs() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced();
     for _ in 0..=MAX_ASKED {
@@ -169,7 +169,7 @@ fn an_editor_that_never_brings_what_is_missing_is_sent_away() {
 }
 
 #[test]
-fn what_comes_together_goes_on_together() {
+fn updates_that_arrive_together_are_merged_in_both_directions() {
     let mut desk = opened(hocuspocus(), false);
     desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&SECOND));
     let frames = desk.frames();
@@ -182,7 +182,7 @@ fn what_comes_together_goes_on_together() {
 }
 
 #[test]
-fn a_cursor_follows_the_text_that_it_stands_in() {
+fn awareness_is_forwarded_after_the_updates_that_precede_it() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced()
         .hear(Message::Update(&FIRST))
@@ -199,7 +199,7 @@ fn a_cursor_follows_the_text_that_it_stands_in() {
 }
 
 #[test]
-fn an_editor_that_may_only_read_is_told_so() {
+fn read_only_editor_is_notified_and_its_updates_are_rejected() {
     let mut desk = opened(hocuspocus(), true);
     assert_eq!(desk.told(), [hocuspocus().authenticated(true).unwrap()]);
     desk.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live();
@@ -216,7 +216,7 @@ fn an_editor_that_may_only_read_is_told_so() {
 }
 
 #[test]
-fn an_answer_of_known_deletions_is_not_pushed() {
+fn sync_step_2_with_only_known_deletions_is_not_pushed() {
     for (deleted, pushed) in [(1, 0), (3, 1)] {
         let mut desk = opened(hocuspocus(), false);
         desk.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live_with(&[1, 1, 3]);
@@ -226,7 +226,7 @@ fn an_answer_of_known_deletions_is_not_pushed() {
 }
 
 #[test]
-fn a_lost_document_closes_and_a_renamed_one_does_not() {
+fn deleting_a_document_closes_the_editor_but_renaming_does_not() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced();
     let renamed = DocumentChange { new_document: "e".to_owned(), ..Default::default() };
@@ -241,7 +241,7 @@ fn a_lost_document_closes_and_a_renamed_one_does_not() {
 }
 
 #[test]
-fn an_update_does_not_bring_back_a_document_that_has_left_its_path() {
+fn update_does_not_recreate_a_renamed_document_at_its_old_path() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced().hear(Message::Update(&FIRST));
     let frames = desk.frames();
@@ -257,7 +257,7 @@ fn an_update_does_not_bring_back_a_document_that_has_left_its_path() {
 }
 
 #[test]
-fn awareness_goes_one_at_a_time_and_the_newest_wins() {
+fn only_the_newest_awareness_state_is_sent_after_the_one_in_flight() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced();
     let shown = |clock| awareness::encode([(7, clock, "{}")].into_iter());
@@ -286,7 +286,7 @@ fn pasted(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_large_document_comes_in_messages_that_a_slow_line_carries() {
+fn large_document_is_sent_to_the_editor_in_small_messages() {
     const MAX_MESSAGE: usize = 256 << 10;
     let document = pasted(3 << 20);
     let mut desk = opened(Dialect::YWebsocket, false);
@@ -321,7 +321,7 @@ fn a_large_document_comes_in_messages_that_a_slow_line_carries() {
 }
 
 #[test]
-fn little_is_kept_of_what_is_typed_before_it_is_pushed() {
+fn full_merge_buffer_pauses_input_until_it_is_pushed() {
     let mut desk = opened(Dialect::YWebsocket, false);
     desk.synced();
     let half = pasted(MAX_GATHERED_BYTES / 2);
@@ -333,7 +333,7 @@ fn little_is_kept_of_what_is_typed_before_it_is_pushed() {
 }
 
 #[test]
-fn a_large_answer_goes_in_parts_within_the_window() {
+fn large_sync_step_2_is_pushed_in_parts_within_the_flow_control_window() {
     let text = pasted(3 << 20);
     let mut desk = opened(hocuspocus(), false);
     desk.hear(Message::SyncStep1(&[0])).live();

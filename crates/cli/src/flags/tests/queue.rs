@@ -13,7 +13,7 @@ fn queue(line: &str) -> QueueCommand {
 }
 
 #[test]
-fn each_verb_is_understood() {
+fn every_queue_subcommand_parses() {
     for line in [
         "send my-room jobs hello",
         "send my-room jobs hello world --text three --json {\"hello\":\"world\"} --file a --file -",
@@ -63,7 +63,7 @@ fn each_verb_is_understood() {
 }
 
 #[test]
-fn each_bad_input_is_refused_with_its_rule() {
+fn invalid_queue_arguments_are_rejected_with_the_broken_rule() {
     let long = "x".repeat(129);
     for (line, rule) in [
         ("send my-room jobs", "required"),
@@ -137,7 +137,7 @@ fn each_bad_input_is_refused_with_its_rule() {
 }
 
 #[test]
-fn more_deliveries_or_items_than_a_call_takes_are_refused() {
+fn more_than_128_deliveries_or_items_are_rejected() {
     for (verb, one) in [("ack", "1.1"), ("nack", "1.1"), ("extend", "1.1"), ("cancel", "1")] {
         let line = |count| format!("conclave room queue {verb} my-room jobs {}", vec![one; count].join(" "));
         assert!(parse(&line(128)).is_ok(), "{verb}");
@@ -146,7 +146,7 @@ fn more_deliveries_or_items_than_a_call_takes_are_refused() {
 }
 
 #[test]
-fn what_is_not_given_is_left_to_the_queue() {
+fn omitted_queue_flags_stay_unset_or_take_their_defaults() {
     let QueueCommand::Receive(receive) = queue("receive my-room jobs") else { panic!("another verb") };
     assert_eq!((receive.max, receive.wait, receive.lease), (1, Duration::ZERO, None));
     let QueueCommand::Create(create) = queue("create my-room jobs") else { panic!("another verb") };
@@ -156,7 +156,7 @@ fn what_is_not_given_is_left_to_the_queue() {
 }
 
 #[test]
-fn a_moment_is_read_with_its_zone() {
+fn send_at_converts_the_time_zone_to_utc() {
     let QueueCommand::Send(send) = queue("send my-room jobs x --at 2030-01-31T10:00:00+01:00") else {
         panic!("another verb")
     };

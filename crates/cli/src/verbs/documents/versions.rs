@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_difference_is_a_line_for_what_went_and_one_for_what_came() {
+    fn diff_prints_deleted_and_inserted_text_on_separate_lines() {
         let change = |position, deleted: &str, inserted: &str| v1::TextChange {
             position,
             deleted: deleted.into(),

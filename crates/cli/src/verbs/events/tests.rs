@@ -15,7 +15,7 @@ fn json_of(event: v1::Event) -> Value {
 }
 
 #[test]
-fn a_message_says_its_lane_and_its_body_as_text() {
+fn message_is_printed_with_its_lane_and_text_body() {
     let printed = json_of(message(b"hi\nthere", v1::Lane::Durable));
     assert_eq!(
         printed,
@@ -32,14 +32,14 @@ fn a_message_says_its_lane_and_its_body_as_text() {
 }
 
 #[test]
-fn a_body_that_is_no_text_is_base64_and_says_so() {
+fn binary_message_body_is_printed_as_base64() {
     let printed = json_of(message(&[0xff, 0], v1::Lane::Durable));
     assert_eq!((&printed["body"], &printed["encoding"]), (&json!("/wA="), &json!("base64")));
     assert!(line(Output::Table, &Entry::of(message(&[0xff, 0], v1::Lane::Durable))).ends_with("chat  2 bytes"));
 }
 
 #[test]
-fn every_kind_of_event_is_one_line() {
+fn every_event_kind_prints_as_one_line() {
     let participant = v1::Participant { name: "rooms/lab/participants/ann#1".into(), ..Default::default() };
     let kinds = [
         Kind::DocumentUpdate(v1::DocumentUpdate { document: "a\u{2028}b".into(), ..Default::default() }),
@@ -94,7 +94,7 @@ async fn taken(end: EndArgs) -> usize {
 }
 
 #[tokio::test]
-async fn a_stream_is_followed_as_far_as_is_wanted() {
+async fn printing_a_stream_stops_at_the_limit_or_at_live() {
     assert_eq!(taken(EndArgs { limit: None, until_live: false }).await, 4);
     assert_eq!(taken(EndArgs { limit: None, until_live: true }).await, 2);
     assert_eq!(taken(EndArgs { limit: Some(2), until_live: false }).await, 1);

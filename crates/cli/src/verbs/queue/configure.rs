@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_missing_queue_is_made() {
+    async fn open_creates_the_queue_only_if_it_is_not_found() {
         let refused = |reason| Err(ClientError::from(frame_status(&ApiError::new(reason, "no").into())));
         assert_eq!(unless_missing(Ok("there"), async || Ok("made")).await.expect("there"), "there");
         let made = unless_missing(refused(ErrorReason::QueueNotFound), async || Ok("made")).await;
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_given_is_not_set() {
+    fn omitted_flags_leave_queue_settings_unset() {
         assert_eq!(settings(Settings::default()).expect("settings"), v1::QueueSettings::default());
         let given = Settings {
             state: Some(QueueState::Paused),

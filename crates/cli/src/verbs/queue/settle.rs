@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_delivery_and_each_item_says_what_became_of_it() {
+    fn results_are_printed_per_delivery_and_per_item() {
         let deliveries = [(1, 1), (1, 2), (7, 1), (8, 1)].map(|(item, attempt)| DeliveryId { item, attempt });
         let rows = settled(&deliveries, &[1, 2, 3, 99], "given back");
         let text = print::table(&COLUMNS, &rows);

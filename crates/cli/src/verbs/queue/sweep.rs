@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_ends_when_nothing_is_left() {
+    async fn sweep_ends_when_the_queue_is_empty() {
         assert_eq!(swept(None, 0, 0, 128).await, (Step { done: 0, left: 0 }, vec![128]));
         assert_eq!(swept(None, 300, 0, 128).await, (Step { done: 300, left: 0 }, vec![128, 128, 44]));
         // With large items, a call processes fewer than requested.
@@ -167,25 +167,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_busy_sender_does_not_keep_it_going() {
+    async fn sweep_ends_although_new_items_keep_arriving() {
         let (step, asked) = swept(None, 200, 100, 128).await;
         // Items sent during the first call count towards the goal.
         assert_eq!((step.done, asked), (300, vec![128, 128, 44]));
     }
 
     #[tokio::test]
-    async fn it_does_no_more_than_it_may() {
+    async fn sweep_stops_at_max() {
         assert_eq!(swept(Some(130), 300, 0, 128).await, (Step { done: 130, left: 170 }, vec![128, 2]));
         assert_eq!(swept(Some(1), 300, 0, 128).await, (Step { done: 1, left: 299 }, vec![1]));
     }
 
     #[tokio::test]
-    async fn what_cannot_be_moved_ends_it() {
+    async fn sweep_ends_when_a_call_makes_no_progress() {
         assert_eq!(swept(None, 5, 0, 0).await, (Step { done: 0, left: 5 }, vec![128]));
     }
 
     #[test]
-    fn who_redrives_the_wrong_queue_is_told_the_right_one() {
+    fn redrive_of_the_source_queue_hints_at_its_dead_letter_queue() {
         let source = QueueArgs { room: "lab".parse().expect("a room"), queue: "jobs".parse().expect("a queue") };
         let stats = |dead_count| v1::QueueStats { dead_letter_queue: "grave".into(), dead_count, ..Default::default() };
         let hint = |dead_count, left| where_letters_are(&source, stats(dead_count), left);
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_says_how_far_it_came() {
+    async fn sweep_error_reports_how_many_items_were_moved() {
         let mut calls = 0;
         let call = async |_| {
             calls += 1;

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn each_item_is_new_once_and_again_when_it_comes_back() {
+    fn polling_reports_an_item_once_and_again_when_it_is_requeued() {
         let mut place = Place::default();
         let mut news = |items: &[(u64, u32)], next: &str| {
             let news: Vec<_> = place.news(page(items, next)).iter().map(|item| item.item).collect();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_looks_where_it_was_and_ends_after_as_many_as_are_wanted() {
+    async fn polling_follows_page_tokens_and_stops_at_max() {
         let mut pages = [page(&[(1, 0)], "b"), page(&[(2, 0), (3, 0)], ""), page(&[(4, 0)], "")].into_iter();
         let mut asked = Vec::new();
         let look = async |page_token| {

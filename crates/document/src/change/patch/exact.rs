@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_that_would_change_are_found_with_their_operation() {
+    fn inexact_numbers_are_reported_with_their_operation_index() {
         let found =
             |number: &str| find_inexact(&format!(r#"[{{"a":["9007199254740993\\\"",1]}},{{"b":{number}}}]"#)).is_some();
         let exact = ["0", "-0", "1766519176000", "9007199254740992", "-9007199254740994", "1e23", "0.1", "1.50", "2.0"];

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_needs_no_room_and_comes_behind_the_frames() {
+    fn final_status_follows_all_frames_even_when_the_queue_is_full() {
         let (outbound, stream) = outbound();
         let room = REPLIES + EVENT_FRAMES;
         for number in 0..room as u64 {
@@ -142,14 +142,14 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_is_dropped_does_not_end_properly() {
+    fn dropping_the_sender_ends_the_stream_with_unavailable() {
         let (outbound, stream) = outbound();
         drop(outbound);
         assert_eq!(all(stream), [Err(Code::Unavailable)]);
     }
 
     #[test]
-    fn a_proper_end_has_no_status() {
+    fn ending_the_stream_cleanly_sends_no_error_status() {
         let (outbound, stream) = outbound();
         assert!(outbound.try_send(frame(7)).is_ok());
         outbound.end(None);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn events_have_a_few_places_that_are_free_again_once_their_frames_are_taken() {
+    fn event_permit_is_released_when_its_frame_is_read() {
         let (outbound, stream) = outbound();
         let mut stream = pin!(stream);
         for number in 0..EVENT_FRAMES as u64 {

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_taken_until_it_is_given_up() {
+    fn subscription_number_cannot_be_reused_until_released() {
         let mut subscriptions = Subscriptions::default();
         assert!(subscriptions.reserve(0).is_err());
         let first = subscriptions.reserve(7).expect("a free number");
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_taken_up_again_is_waited_for_while_it_opens_and_not_when_it_fails() {
+    fn replies_wait_for_a_resumed_subscription_unless_it_fails_to_open() {
         let mut subscriptions = Subscriptions::default();
         subscriptions.reserve(1).expect("a free number");
         assert!(!subscriptions.is_behind(5), "a new one is not live yet");

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_of_a_source_is_shown() {
+    fn only_the_latest_awareness_of_a_source_is_kept() {
         let mut sources = Sources::default();
         sources.show(START, source(1), None, 1, 10);
         sources.show(START, source(2), None, 1, 20);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_heard_of_again_expires() {
+    fn awareness_expires_unless_renewed() {
         let mut sources = Sources::default();
         sources.show(START, source(1), None, 1, 10);
         sources.show(START, source(2), None, 1, 20);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_takes_everything_with_it_and_nothing_of_others() {
+    fn removing_a_session_removes_only_its_own_awareness() {
         let mut sources = Sources::default();
         let elsewhere = Source { document: (ROOM, DocumentNumber(2)), number: 1 };
         sources.show(START, source(1), Some(SESSION), 1, 10);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn one_too_many_drives_out_the_one_heard_from_longest_ago() {
+    fn source_limit_evicts_the_least_recently_updated_source() {
         let mut sources = Sources::default();
         for number in 0..MAX_SOURCES_PER_DOCUMENT as u64 {
             assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn all_documents_together_are_bounded() {
+    fn total_number_of_awareness_sources_is_limited() {
         let mut sources = Sources::default();
         let source = |number: usize| Source { document: (ROOM, DocumentNumber(number as u32)), number: 1 };
         for number in 0..MAX_SOURCES {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_that_grows_drives_out_others_by_its_bytes() {
+    fn growing_payload_evicts_other_sources_at_the_byte_limit() {
         let mut sources = Sources::default();
         for number in 0..3 {
             assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());

@@ -58,7 +58,7 @@ fn decoded(events: &[Arc<Published>]) -> Vec<(u64, String)> {
 }
 
 #[test]
-fn viewers_see_it_now_and_late_ones_see_the_newest() {
+fn viewers_get_every_awareness_update_and_late_joiners_get_the_latest() {
     let mut viewed = viewed_by(Listener::Anybody);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     assert_eq!(viewed.show(Some(ADA), "1"), 1);
@@ -69,7 +69,7 @@ fn viewers_see_it_now_and_late_ones_see_the_newest() {
 }
 
 #[test]
-fn nobody_sees_their_own() {
+fn session_does_not_receive_its_own_awareness() {
     let mut viewed = viewed_by(Listener::Session(ADA));
     assert_eq!(viewed.show(Some(ADA), "1"), 0);
     assert_eq!(viewed.show(None, "2"), 1);
@@ -77,7 +77,7 @@ fn nobody_sees_their_own() {
 }
 
 #[test]
-fn an_empty_payload_and_an_orderly_end_take_it_away() {
+fn empty_payload_or_clean_session_end_removes_awareness() {
     let mut viewed = viewed_by(Listener::Anybody);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     viewed.show(Some(ADA), "1");
@@ -94,7 +94,7 @@ fn an_empty_payload_and_an_orderly_end_take_it_away() {
 }
 
 #[test]
-fn a_session_that_is_back_before_its_leaving_was_told_is_seen() {
+fn pending_removal_is_published_before_the_sessions_new_awareness() {
     let mut viewed = viewed_by(Listener::Anybody);
     let ada = session_number(ADA);
     viewed.show(Some(ADA), "1");
@@ -105,7 +105,7 @@ fn a_session_that_is_back_before_its_leaving_was_told_is_seen() {
 }
 
 #[test]
-fn what_expires_is_told_and_then_nothing_is_due() {
+fn expired_awareness_is_published_as_an_empty_payload() {
     let mut viewed = viewed_by(Listener::Anybody);
     viewed.show(None, "1");
     assert!(viewed.awareness.publish_due(&viewed.hub).is_some());

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_update_comes_in_parts_that_make_it_whole() {
+    fn large_update_is_split_into_parts_that_concatenate_to_it() {
         let large = update(5, 2 * PART_BYTES + 10);
         let mut backlog = Backlog::default();
         backlog.push_update(update(4, 10));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn small_updates_share_an_element_up_to_its_size() {
+    fn small_updates_are_batched_up_to_the_element_size_limit() {
         let mut backlog = Backlog::default();
         (1..=30).for_each(|revision| backlog.push_update(update(revision, 10 << 10)));
         let mut seen = Vec::new();

@@ -20,7 +20,7 @@ fn revisions(listening: &mut Listening) -> (Taken, Vec<u64>) {
 }
 
 #[test]
-fn listeners_take_what_was_published_since_they_joined() {
+fn listener_receives_only_events_published_after_it_joined() {
     let hub = Hub::default();
     assert_eq!(hub.publish(ROOM, Channel::Messages, [event(1, None, Audience::All)]), 0);
     let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
@@ -34,7 +34,7 @@ fn listeners_take_what_was_published_since_they_joined() {
 }
 
 #[test]
-fn a_session_is_not_told_what_it_did_itself() {
+fn session_does_not_receive_its_own_events() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);
     let mut own = hub.join(ROOM, Channel::Messages, Listener::Session(session), Arc::default());
@@ -46,7 +46,7 @@ fn a_session_is_not_told_what_it_did_itself() {
 }
 
 #[test]
-fn what_is_for_some_is_seen_by_them_alone() {
+fn addressed_event_reaches_only_its_recipients() {
     let hub = Hub::default();
     let (session, uid) = (SessionId([1; 16]), ParticipantUid([9; 16]));
     let mut named = hub.join(ROOM, Channel::Ephemeral, Listener::Session(session), Arc::default());
@@ -61,7 +61,7 @@ fn what_is_for_some_is_seen_by_them_alone() {
 }
 
 #[test]
-fn who_falls_behind_the_ring_is_told_and_goes_on_at_its_end() {
+fn lagging_listener_is_notified_and_resumes_at_the_newest_event() {
     let hub = Hub::default();
     let mut slow = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
     let count = RING_EVENTS as u64 + 10;
@@ -74,7 +74,7 @@ fn who_falls_behind_the_ring_is_told_and_goes_on_at_its_end() {
 }
 
 #[test]
-fn what_is_lost_is_counted_for_whoever_should_have_had_it() {
+fn dropped_events_are_counted_per_intended_recipient() {
     const EACH: usize = 10;
     let hub = Hub::default();
     let session = |number| SessionId([number; 16]);
@@ -102,7 +102,7 @@ fn what_is_lost_is_counted_for_whoever_should_have_had_it() {
 }
 
 #[test]
-fn a_bounded_take_leaves_the_rest_pending() {
+fn events_beyond_the_byte_limit_stay_pending() {
     let hub = Hub::default();
     let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
     hub.publish(ROOM, Channel::Messages, (1..=3).map(|n| event(n, None, Audience::All)));
@@ -114,7 +114,7 @@ fn a_bounded_take_leaves_the_rest_pending() {
 }
 
 #[test]
-fn a_revision_is_taken_as_a_whole() {
+fn events_of_one_revision_are_not_split_by_the_byte_limit() {
     let hub = Hub::default();
     let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
     hub.publish(ROOM, Channel::Messages, [1, 1, 1, 2].map(|n| event(n, None, Audience::All)));
@@ -124,7 +124,7 @@ fn a_revision_is_taken_as_a_whole() {
 }
 
 #[test]
-fn the_end_of_a_channel_is_found_by_the_session_that_ended_it_too() {
+fn document_deletion_ends_the_channel_for_the_deleting_session_too() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);
     let channel = Channel::Document(DocumentNumber(1));
@@ -141,7 +141,7 @@ fn the_end_of_a_channel_is_found_by_the_session_that_ended_it_too() {
 }
 
 #[test]
-fn all_who_listen_in_a_room_are_told_that_it_is_gone() {
+fn deleting_a_room_ends_all_its_listeners() {
     let hub = Hub::default();
     let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
     hub.end_room(ROOM);
@@ -150,7 +150,7 @@ fn all_who_listen_in_a_room_are_told_that_it_is_gone() {
 }
 
 #[tokio::test]
-async fn a_publishing_wakes_a_listener_that_came_to_wait_late() {
+async fn listener_that_waits_after_a_publish_is_still_woken() {
     let hub = Hub::default();
     let wake = Arc::new(Notify::new());
     let listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, wake.clone());

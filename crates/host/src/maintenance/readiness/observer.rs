@@ -157,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_without_a_leader_is_seen_with_its_vote_and_what_it_lacks() {
+    fn leaderless_follower_reports_its_vote_and_unapplied_entries() {
         let expected =
             ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(30) };
         assert_eq!(replica_view(&status(&[1, 2, 3]), &heard(&[3])), expected);
     }
 
     #[test]
-    fn a_majority_is_heard_when_more_than_half_of_the_voters_are_here_or_were_heard() {
+    fn majority_is_reachable_if_over_half_of_the_voters_are_local_or_in_contact() {
         let cases: [(&[u64], &[u64], bool); 6] = [
             (&[1], &[], true),
             (&[1, 2], &[], false),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_hears_the_majority_when_it_hears_its_leader() {
+    fn follower_counts_as_connected_only_if_its_leader_is_reachable() {
         let leader = Some((ReplicaId(3), PeerAddress { node: Some(node(3)), address: String::new() }));
         let leadership = Leadership::Follower { term: 1, leader };
         let follower = GroupStatus { leadership, ..status(&[1, 2, 3, 4, 5]) };
@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_and_a_voter_of_a_change_under_way_have_no_vote_yet() {
+    fn learners_and_voters_during_a_membership_change_count_as_non_voting() {
         assert!(!replica_view(&status(&[2, 3]), &heard(&[])).has_vote);
         let changing = GroupStatus { changing: true, ..status(&[1, 2, 3]) };
         assert!(!replica_view(&changing, &heard(&[])).has_vote);
     }
 
     #[test]
-    fn the_page_answers_503_with_a_line_while_something_is_missing() {
+    fn ready_endpoint_returns_503_with_the_reason_when_not_ready() {
         assert_eq!(answer(None), (StatusCode::OK, "ready\n".to_owned()));
         let expected = (StatusCode::SERVICE_UNAVAILABLE, "replicas behind: shard 3\n".to_owned());
         assert_eq!(answer(Some("replicas behind: shard 3".to_owned())), expected);

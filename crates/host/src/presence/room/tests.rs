@@ -51,7 +51,7 @@ fn over(from: Timestamp) -> Timestamp {
 }
 
 #[test]
-fn who_attaches_is_here_until_the_lease_is_over() {
+fn participant_is_present_until_its_lease_expires() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     assert_eq!(told(&mut room, START), [(ChangeKind::Attached, "ada".into(), 1)]);
@@ -82,7 +82,7 @@ fn a_renewed_lease_runs_from_its_renewal() {
 }
 
 #[test]
-fn a_shorter_lease_counts_at_once() {
+fn shortening_a_presence_lease_takes_effect_immediately() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     room.attach(START, Attaching { lease_ms: 5_000, ..by_session("ada", ADA) }, uid(2)).expect("renewed");
@@ -91,7 +91,7 @@ fn a_shorter_lease_counts_at_once() {
 }
 
 #[test]
-fn attaching_again_changes_and_keeps_the_uid() {
+fn attaching_again_updates_the_participant_and_keeps_its_uid() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
@@ -117,7 +117,7 @@ fn a_session_has_one_participant() {
 }
 
 #[test]
-fn a_held_name_is_refused_and_the_holder_stays() {
+fn attaching_under_a_name_in_use_is_refused() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     let refused = [
@@ -134,7 +134,7 @@ fn a_held_name_is_refused_and_the_holder_stays() {
 }
 
 #[test]
-fn a_refused_attaching_leaves_the_own_participant_where_it_was() {
+fn refused_attach_keeps_the_callers_existing_participant() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada#1", ADA), uid(1)).expect("attached");
     room.attach(START, by_session("ada#2", BOB), uid(2)).expect("attached");
@@ -162,7 +162,7 @@ fn the_same_identity_may_take_a_name_over() {
 }
 
 #[test]
-fn a_call_renews_by_uid_and_comes_back_when_it_was_taken_out() {
+fn unary_attach_renews_by_uid_and_reattaches_after_expiry() {
     let mut room = RoomPresence::default();
     room.attach(START, by_call("ada", None), uid(1)).expect("attached");
     let later = START.plus_ms(20_000);
@@ -174,7 +174,7 @@ fn a_call_renews_by_uid_and_comes_back_when_it_was_taken_out() {
 }
 
 #[test]
-fn a_uid_is_good_for_its_identity_only() {
+fn participant_uid_cannot_be_used_by_another_identity() {
     let mut room = RoomPresence::default();
     room.attach(START, by_call("ada", None), uid(1)).expect("attached");
     assert_eq!(room.attach(START, by_call("bob", Some(uid(1))), uid(2)).err(), Some(AttachError::UidForeign));
@@ -198,7 +198,7 @@ fn detaching_needs_the_session_or_the_uid() {
 }
 
 #[test]
-fn a_room_is_full_at_its_limit_for_newcomers_only() {
+fn participant_limit_refuses_only_new_participants() {
     let mut room = RoomPresence::default();
     let attach = |room: &mut RoomPresence, number: usize, at| {
         let session = SessionId((number as u128).to_be_bytes());
@@ -220,7 +220,7 @@ fn a_room_is_full_at_its_limit_for_newcomers_only() {
 }
 
 #[test]
-fn a_storm_of_changes_is_told_ten_times_a_second_with_the_newest_state() {
+fn rapid_presence_changes_are_coalesced_into_ten_batches_per_second() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     assert_eq!(told(&mut room, START).len(), 1);
@@ -238,7 +238,7 @@ fn a_storm_of_changes_is_told_ten_times_a_second_with_the_newest_state() {
 }
 
 #[test]
-fn what_was_undone_before_it_was_told_is_not_told() {
+fn change_reverted_within_a_batch_is_not_published() {
     let mut room = RoomPresence::default();
     let (ada, bob) = (name("ada"), name("bob"));
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
@@ -261,7 +261,7 @@ fn what_was_undone_before_it_was_told_is_not_told() {
 }
 
 #[test]
-fn a_lease_that_ended_within_a_batch_is_told_as_such() {
+fn lease_expiry_is_published_even_if_the_session_reattaches_at_once() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
@@ -279,7 +279,7 @@ fn shown(room: &RoomPresence, listener: Option<SessionId>) -> Vec<(String, u8)> 
 }
 
 #[test]
-fn who_begins_to_watch_is_shown_what_was_told() {
+fn new_watcher_gets_the_last_published_participants() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     told(&mut room, START);
@@ -300,7 +300,7 @@ fn who_begins_to_watch_is_shown_what_was_told() {
 }
 
 #[test]
-fn who_begins_to_watch_is_shown_what_its_own_session_did() {
+fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     assert_eq!(shown(&room, Some(ADA)), [("ada".into(), 1)]);

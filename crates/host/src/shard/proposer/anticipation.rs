@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_become_rare_when_they_are_often_in_vain() {
+    fn leases_rarely_wait_when_the_expected_send_often_fails_to_arrive() {
         assert_eq!(waits(|_| false), 1_000);
         assert!(waits(|wait| wait % 10 == 0) > 850);
         assert!(waits(|wait| wait % 2 == 0) < 50);

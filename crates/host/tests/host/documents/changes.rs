@@ -31,7 +31,7 @@ fn append(text: &str) -> v1::TextEdit {
 }
 
 #[tokio::test]
-async fn programs_edit_beside_an_editor_and_each_change_is_one_update() {
+async fn server_side_edits_merge_with_an_editors_and_are_one_update_each() {
     let (_cluster, ada) = lab().await;
     let first = ada.edit_text(vec![append("hello"), append(" world")]).await.unwrap();
     let mut editor = replica(9);
@@ -55,7 +55,7 @@ async fn programs_edit_beside_an_editor_and_each_change_is_one_update() {
 }
 
 #[tokio::test]
-async fn what_many_programs_append_at_once_is_all_there() {
+async fn concurrent_server_side_appends_are_all_applied() {
     let (_cluster, ada) = lab().await;
     let appending = (0..20).map(|number| {
         let ada = &ada;
@@ -70,7 +70,7 @@ async fn what_many_programs_append_at_once_is_all_there() {
 }
 
 #[tokio::test]
-async fn a_change_sent_again_with_its_id_is_made_once() {
+async fn edit_retried_with_the_same_request_id_is_applied_once() {
     let (_cluster, ada) = lab().await;
     let request = v1::EditTextRequest {
         name: NOTES.into(),
@@ -87,7 +87,7 @@ async fn a_change_sent_again_with_its_id_is_made_once() {
 }
 
 #[tokio::test]
-async fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
+async fn invalid_edit_names_the_field_and_changes_nothing() {
     let (_cluster, ada) = lab().await;
     ada.edit_text(vec![append("text")]).await.unwrap();
     let field = |status: &Status| metadata_of(status).remove("field").unwrap_or_default();
@@ -125,7 +125,7 @@ async fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn who_may_only_read_changes_nothing() {
+async fn read_only_token_cannot_edit_or_patch_a_document() {
     let (cluster, ada) = lab().await;
     ada.edit_text(vec![append("text")]).await.unwrap();
     let sync = SyncRights::Paths([SyncPath { pattern: "*".into(), read_only: true }].into());
@@ -146,7 +146,7 @@ fn reply(number: u64) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_thread_of_replies_is_read_and_edited_by_programs_however_long() {
+async fn deeply_nested_document_can_be_described_and_edited() {
     const REPLIES: u64 = 300;
     let (_cluster, ada) = lab().await;
     for number in 0..REPLIES {

@@ -77,7 +77,7 @@ fn after(after_revision: u64) -> v1::OpenDocumentRequest {
 }
 
 #[tokio::test]
-async fn every_replica_compacts_and_readers_of_any_age_get_the_same_text() {
+async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (_, ada, mut author) = compacted(&cluster).await;
     let mut old = replica(2);
@@ -107,7 +107,7 @@ async fn every_replica_compacts_and_readers_of_any_age_get_the_same_text() {
 }
 
 #[tokio::test]
-async fn a_document_that_grows_on_is_compacted_again_and_old_cursors_get_the_whole() {
+async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, mut author) = compacted(&cluster).await;
     let first = [0, 1, 2].map(|host| held.header(host).unwrap().base_revision);
@@ -132,7 +132,7 @@ async fn a_document_that_grows_on_is_compacted_again_and_old_cursors_get_the_who
 }
 
 #[tokio::test]
-async fn what_replicas_hold_of_a_deleted_document_is_swept() {
+async fn deleted_documents_data_is_removed_from_all_replicas() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, _) = compacted(&cluster).await;
     ada.delete_document(NOTES).await.unwrap();
@@ -142,7 +142,7 @@ async fn what_replicas_hold_of_a_deleted_document_is_swept() {
 }
 
 #[tokio::test]
-async fn what_replicas_hold_of_a_deleted_rooms_documents_is_swept() {
+async fn deleting_a_room_removes_its_document_data_from_all_replicas() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, _) = compacted(&cluster).await;
     ada.delete_room("lab").await.unwrap();

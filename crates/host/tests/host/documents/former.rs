@@ -46,7 +46,7 @@ fn have_common_client(one: &Replica, other: &Replica) -> bool {
 }
 
 #[tokio::test]
-async fn programs_edit_the_next_document_of_a_path_as_another_client() {
+async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
     let (_cluster, ada) = remembering_lab().await;
     for (way, text) in [("deleted", "new"), ("renamed", "new"), ("replaced", "other new")] {
         let document = format!("rooms/lab/documents/{way}");
@@ -71,7 +71,7 @@ async fn programs_edit_the_next_document_of_a_path_as_another_client() {
 }
 
 #[tokio::test]
-async fn programs_edit_a_document_of_a_new_room_as_another_client() {
+async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
     let (_cluster, ada) = remembering_lab().await;
     ada.append_text(NOTES, "old").await;
     let copy = ada.read_document(NOTES).await;
@@ -110,7 +110,7 @@ async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
 }
 
 #[tokio::test]
-async fn a_program_resumes_only_in_the_document_that_it_followed() {
+async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
     let (_cluster, ada) = remembering_lab().await;
     let (mut old, mut new) = (replica(EDITOR), replica(EDITOR + 1));
     let cursor = ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_program_resumes_only_in_the_document_that_it_followed() {
 }
 
 #[tokio::test]
-async fn a_pushed_copy_brings_a_deleted_document_back_only_on_purpose() {
+async fn pushed_copy_recreates_a_deleted_document_only_with_create_set() {
     let (_cluster, ada) = remembering_lab().await;
     let update = replica(EDITOR).insert(TEXT, 0, "old").unwrap();
     let request = v1::PushUpdateRequest { request_id: "first".into(), ..push_request(NOTES, update.clone()) };

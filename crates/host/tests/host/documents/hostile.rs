@@ -42,7 +42,7 @@ fn attacks() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[tokio::test]
-async fn attacks_are_refused_and_nobody_else_notices() {
+async fn malicious_updates_are_refused_and_valid_pushes_still_work() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(7);
     for (attack, bytes) in attacks() {
@@ -54,7 +54,7 @@ async fn attacks_are_refused_and_nobody_else_notices() {
 }
 
 #[tokio::test]
-async fn what_is_nested_within_the_limit_is_taken() {
+async fn update_nested_within_the_depth_limit_is_accepted() {
     let (_cluster, ada) = lab().await;
     ada.push(NOTES, nested(60)).await.unwrap();
     let json = ada.describe(NOTES).await.unwrap().json;
@@ -62,7 +62,7 @@ async fn what_is_nested_within_the_limit_is_taken() {
 }
 
 #[tokio::test]
-async fn updates_whose_parents_are_missing_leave_nothing_behind() {
+async fn updates_with_missing_dependencies_are_not_stored() {
     let (_cluster, ada) = lab().await;
     ada.push(NOTES, replica(1).insert(TEXT, 0, "x").unwrap()).await.unwrap();
     for client in 1_000..1_200 {

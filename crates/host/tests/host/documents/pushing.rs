@@ -23,7 +23,7 @@ fn push(document: &str, update: bytes::Bytes) -> Asked {
 }
 
 #[tokio::test]
-async fn an_update_that_builds_on_what_is_missing_is_refused_until_that_is_there() {
+async fn update_is_refused_until_its_dependency_is_pushed() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let first = author.insert(TEXT, 0, "a").unwrap();
@@ -35,7 +35,7 @@ async fn an_update_that_builds_on_what_is_missing_is_refused_until_that_is_there
 }
 
 #[tokio::test]
-async fn a_session_goes_on_after_a_gap() {
+async fn session_stays_open_after_an_update_with_a_clock_gap() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let updates: Vec<_> = (0..4).map(|at| author.insert(TEXT, at, "x").unwrap()).collect();
@@ -53,7 +53,7 @@ async fn a_session_goes_on_after_a_gap() {
 }
 
 #[tokio::test]
-async fn what_the_document_holds_already_is_acknowledged_and_not_stored_again() {
+async fn duplicate_update_is_acknowledged_but_not_stored_again() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let update = author.insert(TEXT, 0, "once").unwrap();
@@ -94,7 +94,7 @@ async fn a_thousand_updates_in_flight_are_applied_in_their_order() {
 }
 
 #[tokio::test]
-async fn a_missing_document_is_made_only_by_who_wants_that() {
+async fn missing_document_is_not_created_when_create_is_false() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let update = author.insert(TEXT, 0, "a").unwrap();

@@ -53,7 +53,7 @@ async fn a_value_is_read_by_its_pointer() {
 }
 
 #[tokio::test]
-async fn pages_are_of_one_state_whatever_is_written_and_read_meanwhile() {
+async fn json_pages_show_one_revision_despite_concurrent_writes_and_reads() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, &"🌍é\n".repeat(1_000)).unwrap()).await.unwrap();
@@ -75,7 +75,7 @@ async fn pages_are_of_one_state_whatever_is_written_and_read_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_document_too_large_for_one_answer_says_how_it_is_read_and_is_read_so() {
+async fn oversized_json_is_refused_with_a_hint_and_can_be_read_in_pages() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     for _ in 0..9 {

@@ -49,7 +49,7 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn a_version_is_what_the_document_was() {
+async fn version_keeps_the_content_from_when_it_was_saved() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "the first draft").unwrap()).await.unwrap();
@@ -107,7 +107,7 @@ async fn versions_are_listed_in_pages() {
 }
 
 #[tokio::test]
-async fn a_restoration_is_an_edit_beside_those_of_others() {
+async fn restore_merges_with_concurrent_edits() {
     let (_cluster, ada) = lab().await;
     let (mut one, mut two) = (replica(1), replica(2));
     ada.push(NOTES, one.insert(TEXT, 0, "First line.\nSecond line.\n").unwrap()).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_restoration_is_an_edit_beside_those_of_others() {
 }
 
 #[tokio::test]
-async fn a_time_restores_what_the_document_was_then() {
+async fn restore_to_a_time_returns_the_content_of_that_time() {
     let (cluster, ada) = lab().await;
     let mut author = replica(1);
     let now = |cluster: &Cluster| Target::Time(timestamp(cluster.clock(0).right()));
@@ -166,7 +166,7 @@ async fn a_time_restores_what_the_document_was_then() {
 }
 
 #[tokio::test]
-async fn a_restoration_larger_than_an_update_arrives_whole() {
+async fn restore_larger_than_the_update_limit_is_applied_completely() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let text: String = (0..1_000).map(|line| format!("{line}: {}\n", "all work and no play ".repeat(50))).collect();
@@ -204,7 +204,7 @@ async fn versions_outlive_the_host_that_made_them() {
 }
 
 #[tokio::test]
-async fn a_document_that_is_edited_becomes_a_version_by_itself() {
+async fn edited_document_gets_an_automatic_version() {
     let soon = Founding { version_interval: Some(Duration::from_millis(1)), ..ONE_HOST };
     let cluster = Cluster::start(soon).await;
     let ada = cluster.at_leader("lab", "ada").await;
@@ -225,7 +225,7 @@ async fn a_document_that_is_edited_becomes_a_version_by_itself() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_request_is_named() {
+async fn invalid_version_request_names_the_field() {
     let (cluster, ada) = lab().await;
     assert_eq!(refusal(ada.save("").await), ErrorReason::DocumentNotFound);
     assert_eq!(refusal(ada.restore(Target::Version(1), "").await), ErrorReason::DocumentNotFound);

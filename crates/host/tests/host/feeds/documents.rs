@@ -72,7 +72,7 @@ async fn write(stream: &mut Stream, author: &mut Replica, sequences: std::ops::R
 }
 
 #[tokio::test]
-async fn a_slow_reader_of_a_document_comes_to_the_same_text() {
+async fn slow_document_subscriber_converges_to_the_same_text() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut author_stream = ada.begin("lab").await.unwrap();
@@ -97,7 +97,7 @@ async fn a_slow_reader_of_a_document_comes_to_the_same_text() {
 }
 
 #[tokio::test]
-async fn a_room_is_caught_up_with_through_a_documents_base() {
+async fn room_subscriber_catches_up_from_a_compacted_document_base() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut stream = ada.begin("lab").await.unwrap();

@@ -12,7 +12,7 @@ use crate::calls::{get_queue, send};
 use crate::cluster::{Cluster, ONE_HOST, THREE_HOSTS};
 
 #[tokio::test]
-async fn the_log_is_followed_from_any_revision() {
+async fn message_log_can_be_followed_from_any_revision() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut author = ada.begin("lab").await.unwrap();
@@ -105,7 +105,7 @@ async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
 }
 
 #[tokio::test]
-async fn a_kept_outcome_waits_for_the_subscriptions_that_are_taken_up_again() {
+async fn reply_to_a_retried_frame_waits_for_resumed_subscriptions() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
@@ -145,7 +145,7 @@ async fn a_kept_outcome_waits_for_the_subscriptions_that_are_taken_up_again() {
 }
 
 #[tokio::test]
-async fn a_subscription_that_cannot_be_taken_up_again_holds_no_reply_up() {
+async fn subscription_that_fails_to_resume_does_not_block_replies() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -156,7 +156,7 @@ async fn a_subscription_that_cannot_be_taken_up_again_holds_no_reply_up() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_late_gets_its_reply_behind_a_subscription_that_is_taken_up_again() {
+async fn slow_client_gets_resumed_subscription_events_before_its_reply() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
@@ -195,7 +195,7 @@ fn get_room() -> Asked {
 }
 
 #[tokio::test]
-async fn a_subscription_that_cannot_begin_is_refused_and_its_number_stays_free() {
+async fn invalid_subscription_is_refused_and_its_number_stays_free() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -262,7 +262,7 @@ async fn a_subscription_sees_the_sessions_own_writes_before_it() {
 }
 
 #[tokio::test]
-async fn a_new_leader_goes_on_after_the_cursor() {
+async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut author = ada.begin("lab").await.unwrap();

@@ -132,7 +132,7 @@ fn random(mut state: u64) -> impl FnMut(u64) -> u64 {
 }
 
 #[tokio::test]
-async fn the_transcript_of_a_room_is_its_history_from_wherever_one_begins() {
+async fn stored_room_history_matches_live_events_from_any_revision() {
     for seed in 1..=5 {
         let cluster = Cluster::start(ONE_HOST).await;
         let (_, _, ada) = cluster.with_room("lab", "ada").await;
@@ -168,7 +168,7 @@ async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64>
 }
 
 #[tokio::test]
-async fn a_watcher_sees_what_its_token_allows_and_a_document_whole_once_it_comes_into_view() {
+async fn watcher_sees_only_allowed_paths_and_all_of_a_document_renamed_into_one() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

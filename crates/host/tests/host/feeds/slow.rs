@@ -14,7 +14,7 @@ const MANY: u64 = 12_000;
 const BODY_BYTES: usize = 1 << 10;
 
 #[tokio::test]
-async fn who_reads_late_gets_everything_once_and_holds_nobody_up() {
+async fn slow_subscriber_gets_every_event_once_and_blocks_no_other_client() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut author = ada.begin("lab").await.unwrap();
@@ -55,7 +55,7 @@ async fn take_all(stream: &mut crate::calls::Stream, count: usize, log: &mut Vec
 }
 
 #[tokio::test]
-async fn what_retention_removed_is_told_by_a_gap() {
+async fn messages_removed_by_retention_are_reported_as_a_gap() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     let retention = v1::MessageRetention { max_messages: 10, ..Default::default() };

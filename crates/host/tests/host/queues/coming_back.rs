@@ -15,7 +15,7 @@ fn story(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
 }
 
 #[tokio::test]
-async fn a_rejected_item_is_a_dead_letter_with_its_story() {
+async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
     let (_cluster, ada) = with_queue(plain()).await;
     let headers = [("colour".to_owned(), "green".to_owned())].into();
     let poison = v1::NewItem { headers, priority: 7, ..of_group("g", "poison") };
@@ -49,7 +49,7 @@ async fn a_rejected_item_is_a_dead_letter_with_its_story() {
 }
 
 #[tokio::test]
-async fn an_item_dies_once_it_was_tried_often_enough_and_not_again() {
+async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
     let settings = v1::QueueSettings { max_attempts: Some(2), dead_letter_queue: Some("grave".into()), ..plain() };
     let (_cluster, ada) = with_queue(settings).await;
     let grave = "rooms/lab/queues/grave";
@@ -74,7 +74,7 @@ async fn an_item_dies_once_it_was_tried_often_enough_and_not_again() {
 }
 
 #[tokio::test]
-async fn only_the_newest_failures_are_told() {
+async fn dead_letter_lists_only_its_most_recent_failures() {
     let settings = v1::QueueSettings { max_attempts: Some(12), ..plain() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
@@ -90,7 +90,7 @@ async fn only_the_newest_failures_are_told() {
 }
 
 #[tokio::test]
-async fn dead_letters_go_back_to_where_they_died_and_are_tried_anew() {
+async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.create_queue(OTHER, v1::QueueSettings { dead_letter_queue: Some("jobs.dead".into()), ..plain() })
         .await
@@ -119,7 +119,7 @@ async fn dead_letters_go_back_to_where_they_died_and_are_tried_anew() {
 }
 
 #[tokio::test]
-async fn a_receiver_of_dead_letters_is_woken_by_one() {
+async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
     let (_cluster, ada) = with_queue(plain()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(DEAD, LONG, LONG_LEASE));
@@ -148,7 +148,7 @@ async fn waiting_letter(ada: &Caller) -> Vec<v1::Delivery> {
 }
 
 #[tokio::test]
-async fn nobody_buries_where_it_may_not_send() {
+async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     let (cluster, ada) = with_queue(plain()).await;
     let own = || Queues::Only(["jobs".parse().unwrap()].into());
     let rights = Rights { queues: QueueRights { send: own(), receive: own(), list: true }, ..Rights::default() };

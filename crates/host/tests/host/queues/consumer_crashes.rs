@@ -104,7 +104,7 @@ async fn worker_with_window_1_processes_other_items_between_crashes() {
 }
 
 #[tokio::test]
-async fn only_deadly_items_become_dead_letters() {
+async fn only_items_that_crash_the_worker_are_dead_lettered() {
     let (_cluster, ada) = with_attempts(1).await;
     let all = ["1", "2", "deadly 3", "4", "5", "6", "7", "deadly 8", "9", "10"];
     ada.send(batch(JOBS, all.map(item).to_vec())).await.unwrap();
@@ -201,7 +201,7 @@ async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
 }
 
 #[tokio::test]
-async fn receive_that_takes_leaves_isolated_items_to_the_next_in_line() {
+async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
     let (_cluster, ada) = with_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let both = v1::ReceiveItemsRequest { max_items: 2, ..receive_request(JOBS, NO_WAIT, SHORT_LEASE) };

@@ -60,7 +60,7 @@ impl Stream {
 }
 
 #[tokio::test]
-async fn deliveries_come_as_items_come() {
+async fn delivery_stream_receives_items_as_they_are_sent() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", 0)).await.unwrap();
@@ -101,7 +101,7 @@ async fn a_consumer_never_holds_more_than_its_window() {
 }
 
 #[tokio::test]
-async fn what_is_given_back_or_ends_makes_room_too() {
+async fn nack_or_lease_expiry_frees_a_slot_in_the_window() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
@@ -133,7 +133,7 @@ async fn credit_widens_the_window_of_a_subscription() {
 }
 
 #[tokio::test]
-async fn credit_that_comes_right_behind_its_subscription_counts() {
+async fn credit_sent_while_the_subscription_opens_is_applied() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
@@ -150,7 +150,7 @@ async fn credit_that_comes_right_behind_its_subscription_counts() {
 }
 
 #[tokio::test]
-async fn a_session_is_given_its_own_items_and_acks_them_on_the_way() {
+async fn session_can_consume_and_ack_items_that_it_sent_itself() {
     let (_cluster, ada) = with_queue(plain()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 1)).await;
@@ -176,7 +176,7 @@ async fn a_session_is_given_its_own_items_and_acks_them_on_the_way() {
 }
 
 #[tokio::test]
-async fn who_comes_back_under_its_name_gets_what_it_holds_and_no_second_lease() {
+async fn reconnecting_consumer_gets_its_held_deliveries_without_a_new_lease() {
     let (cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut first = ada.consume(consume("worker", 3)).await.unwrap();
@@ -201,7 +201,7 @@ async fn who_comes_back_under_its_name_gets_what_it_holds_and_no_second_lease() 
 }
 
 #[tokio::test]
-async fn what_a_consumer_holds_comes_in_parts_when_it_is_much() {
+async fn large_held_deliveries_are_resent_in_several_batches() {
     const ITEM_BYTES: usize = 200 << 10;
     let (_cluster, ada) = with_queue(plain()).await;
     for _ in 0..5 {
@@ -216,7 +216,7 @@ async fn what_a_consumer_holds_comes_in_parts_when_it_is_much() {
 }
 
 #[tokio::test]
-async fn a_consumer_holds_what_it_held_at_the_next_leader() {
+async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
@@ -245,7 +245,7 @@ async fn a_consumer_holds_what_it_held_at_the_next_leader() {
 }
 
 #[tokio::test]
-async fn a_consumer_that_goes_leaves_its_leases_to_their_end() {
+async fn closed_streams_deliveries_stay_leased_until_they_expire() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
@@ -260,7 +260,7 @@ async fn a_consumer_that_goes_leaves_its_leases_to_their_end() {
 
 /// A lease still queued behind other writes when its stream closes must reach the consumer's next stream.
 #[tokio::test]
-async fn a_consumer_that_comes_and_goes_misses_nothing() {
+async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     const ROUNDS: u64 = 20;
     const BUSY: usize = 8;
     let (_cluster, ada) = with_queue(plain()).await;
@@ -320,7 +320,7 @@ async fn consumers_take_turns() {
 }
 
 #[tokio::test]
-async fn a_full_consumer_does_not_swallow_what_others_can_take() {
+async fn full_consumer_does_not_block_deliveries_to_other_consumers() {
     let (_cluster, ada) = with_queue(plain()).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -337,7 +337,7 @@ async fn a_full_consumer_does_not_swallow_what_others_can_take() {
 }
 
 #[tokio::test]
-async fn a_paused_queue_gives_its_consumers_nothing_until_it_goes_on() {
+async fn paused_queue_delivers_nothing_to_streams_until_resumed() {
     let (_cluster, ada) = with_queue(v1::QueueSettings { state: Some(State::Paused.into()), ..plain() }).await;
     let mut consuming = ada.consume(consume("worker", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -358,7 +358,7 @@ async fn a_consumer_that_unsubscribed_takes_nothing_more() {
 }
 
 #[tokio::test]
-async fn consumers_of_a_room_that_is_deleted_are_told() {
+async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
     let (_cluster, ada) = with_queue(plain()).await;
     let mut idle = ada.consume(consume("idle", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -378,7 +378,7 @@ async fn consumers_of_a_room_that_is_deleted_are_told() {
 }
 
 #[tokio::test]
-async fn consumers_of_a_leader_that_is_deposed_are_told() {
+async fn losing_leadership_ends_delivery_streams_with_not_leader() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut idle = ada.consume(consume("idle", 10)).await.unwrap();
@@ -393,7 +393,7 @@ async fn consumers_of_a_leader_that_is_deposed_are_told() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_consumed_is_refused() {
+async fn invalid_or_unauthorized_consume_request_is_refused() {
     let (cluster, ada) = with_queue(plain()).await;
     let refused = async |caller: &Caller, request: v1::ConsumeItemsRequest| refusal(caller.consume(request).await);
     assert_eq!(refused(&ada, consume("worker", 1_001)).await, ErrorReason::FieldInvalid);

@@ -43,7 +43,7 @@ async fn page_where(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String
 }
 
 #[tokio::test]
-async fn the_page_of_metrics_counts_what_happens_to_items() {
+async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     let (cluster, ada) = with_queue(plain()).await;
     let shard = usize::from(cluster.shard_of("lab").0);
     let known = |body| v1::NewItem { message_id: "known".into(), ..item(body) };

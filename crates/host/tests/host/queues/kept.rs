@@ -96,7 +96,7 @@ fn are_the_same(outcomes: &[Body], again: &[Body]) {
 }
 
 #[tokio::test]
-async fn a_frame_whose_reply_was_lost_is_answered_as_the_first_time_and_not_applied_again() {
+async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() {
     let (_cluster, ada) = with_queue(plain()).await;
     let (mut first, taken) = holding_three(&ada).await;
     let frames = frames(&taken);
@@ -111,7 +111,7 @@ async fn a_frame_whose_reply_was_lost_is_answered_as_the_first_time_and_not_appl
 }
 
 #[tokio::test]
-async fn kept_outcomes_of_queues_outlive_the_leader() {
+async fn stored_results_of_queue_operations_survive_a_leader_change() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let (mut first, taken) = holding_three(&ada).await;
@@ -129,7 +129,7 @@ async fn kept_outcomes_of_queues_outlive_the_leader() {
 }
 
 #[tokio::test]
-async fn a_call_with_a_request_id_is_answered_as_the_first_time() {
+async fn call_retried_with_its_request_id_gets_the_original_response() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let taken = ada.receive(up_to(JOBS, 2)).await.unwrap();

@@ -16,7 +16,7 @@ async fn waiting(caller: &Caller) -> Stream {
 }
 
 #[tokio::test]
-async fn a_paused_queue_takes_and_gives_nothing_until_it_goes_on() {
+async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
     let held = ada.take_one("ada").await;
@@ -32,7 +32,7 @@ async fn a_paused_queue_takes_and_gives_nothing_until_it_goes_on() {
 }
 
 #[tokio::test]
-async fn a_closed_queue_lets_what_is_out_be_settled() {
+async fn closed_queue_refuses_sends_but_accepts_acks() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("held"), item("waits")])).await.unwrap();
     let held = ada.take_one("ada").await;
@@ -47,7 +47,7 @@ async fn a_closed_queue_lets_what_is_out_be_settled() {
 }
 
 #[tokio::test]
-async fn a_full_consumer_waits_outside_the_line_until_it_has_settled_something() {
+async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
     let (cluster, ada) = with_queue(settings).await;
     let bob = ada.claiming(cluster.claims("bob"));
@@ -69,7 +69,7 @@ async fn a_full_consumer_waits_outside_the_line_until_it_has_settled_something()
 }
 
 #[tokio::test]
-async fn a_lease_that_ends_frees_its_consumer_too() {
+async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
@@ -80,7 +80,7 @@ async fn a_lease_that_ends_frees_its_consumer_too() {
 }
 
 #[tokio::test]
-async fn a_queue_lends_no_more_than_it_may_and_what_comes_back_goes_to_who_waits() {
+async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..plain() }).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
@@ -126,7 +126,7 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
 }
 
 #[tokio::test]
-async fn priority_goes_before_age() {
+async fn higher_priority_items_are_delivered_before_older_ones() {
     let (_cluster, ada) = with_queue(plain()).await;
     let of = |priority, body: &str| v1::NewItem { priority, ..item(body) };
     ada.send(batch(JOBS, vec![of(0, "a"), of(5, "b"), of(9, "c"), of(5, "d")])).await.unwrap();
@@ -139,7 +139,7 @@ async fn priority_goes_before_age() {
 }
 
 #[tokio::test]
-async fn items_of_a_group_go_one_after_the_other_whoever_takes_them() {
+async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
     let (cluster, ada) = with_queue(plain()).await;
     let bob = ada.claiming(cluster.claims("bob"));
     let first = of_group("g", "g1");
@@ -163,7 +163,7 @@ async fn items_of_a_group_go_one_after_the_other_whoever_takes_them() {
 }
 
 #[tokio::test]
-async fn a_message_that_was_sent_before_is_left_out_and_told() {
+async fn duplicate_message_id_is_skipped_and_reported() {
     let (cluster, ada) = with_queue(plain()).await;
     let named = |message_id: &str| v1::NewItem { message_id: message_id.into(), ..item(message_id) };
     let first = ada.send(batch(JOBS, vec![named("m")])).await.unwrap();
@@ -272,7 +272,7 @@ async fn refusals_are_the_same_by_call_and_by_frame() {
 }
 
 #[tokio::test]
-async fn only_what_nobody_holds_is_cancelled_and_discarded() {
+async fn cancel_and_purge_skip_leased_items() {
     let (_cluster, ada) = with_queue(plain()).await;
     let late = v1::NewItem { delay: milliseconds(60_000), ..item("late") };
     let grouped = [of_group("g", "head"), of_group("g", "next")];
@@ -296,7 +296,7 @@ async fn only_what_nobody_holds_is_cancelled_and_discarded() {
 }
 
 #[tokio::test]
-async fn a_receive_that_waits_in_a_room_that_is_deleted_is_told() {
+async fn waiting_receive_fails_when_its_room_is_deleted() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -315,7 +315,7 @@ async fn a_receive_that_waits_in_a_room_that_is_deleted_is_told() {
 }
 
 #[tokio::test]
-async fn a_receive_that_waits_for_a_queue_that_is_deleted_is_told() {
+async fn waiting_receive_fails_when_its_queue_is_deleted() {
     let (_cluster, ada) = with_queue(plain()).await;
     let waiting = {
         let (ada, request) = (ada.clone(), by("idle", receive_request(JOBS, LONG, LONG_LEASE)));

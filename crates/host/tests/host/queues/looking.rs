@@ -49,7 +49,7 @@ async fn items_are_listed_without_error_while_they_are_acknowledged() {
 }
 
 #[tokio::test]
-async fn items_are_listed_where_they_stand_page_by_page() {
+async fn items_are_listed_by_state_in_order_and_in_pages() {
     let (cluster, ada) = with_queue(plain()).await;
     let urgent = |body: &str| v1::NewItem { priority: 3, ..item(body) };
     let late = |ms, body: &str| v1::NewItem { delay: milliseconds(ms), ..item(body) };
@@ -84,7 +84,7 @@ async fn items_are_listed_where_they_stand_page_by_page() {
 }
 
 #[tokio::test]
-async fn an_item_is_shown_with_all_that_it_asked_for() {
+async fn listed_item_includes_all_its_send_options() {
     let (_cluster, ada) = with_queue(plain()).await;
     let late = v1::NewItem {
         content_type: "application/json".into(),
@@ -132,7 +132,7 @@ async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowle
 }
 
 #[tokio::test]
-async fn a_page_holds_no_more_bytes_than_it_may() {
+async fn page_of_items_is_limited_in_bytes() {
     let (_cluster, ada) = with_queue(plain()).await;
     for _ in 0..4 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(200 << 10)); 2])).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_page_holds_no_more_bytes_than_it_may() {
 }
 
 #[tokio::test]
-async fn a_page_token_is_one_that_a_list_returned() {
+async fn malformed_item_page_token_is_refused() {
     let (_cluster, ada) = with_queue(plain()).await;
     for page_token in ["yesterday", "abc", "0g", "ä0", &"00".repeat(300)] {
         let request = v1::ListItemsRequest { parent: JOBS.into(), page_token: page_token.into(), ..Default::default() };
@@ -163,7 +163,7 @@ async fn a_page_token_is_one_that_a_list_returned() {
 }
 
 #[tokio::test]
-async fn a_queue_tells_its_age_rates_and_consumers() {
+async fn queue_stats_report_age_rates_and_consumers() {
     let (cluster, ada) = with_queue(plain()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(JOBS, LONG, LONG_LEASE));

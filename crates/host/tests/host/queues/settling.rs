@@ -12,7 +12,7 @@ use crate::calls::{bodies, ids, refusal};
 const CLOCK_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
-async fn what_is_given_back_comes_again_at_once_or_after_its_delay_and_not_earlier() {
+async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.take_one("ada").await;
@@ -32,7 +32,7 @@ async fn what_is_given_back_comes_again_at_once_or_after_its_delay_and_not_earli
 }
 
 #[tokio::test]
-async fn a_failure_waits_as_its_queue_says_and_longer_each_time() {
+async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
     let settings = v1::QueueSettings { backoff: milliseconds(200), max_backoff: milliseconds(500), ..plain() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -47,7 +47,7 @@ async fn a_failure_waits_as_its_queue_says_and_longer_each_time() {
 }
 
 #[tokio::test]
-async fn a_sent_delay_is_kept_to_and_nothing_waits_behind_it() {
+async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
     let (_cluster, ada) = with_queue(plain()).await;
     let (began, delay) = (Instant::now(), Duration::from_millis(600));
     let late = v1::NewItem { delay: Some(delay.try_into().unwrap()), ..item("late") };
@@ -73,7 +73,7 @@ async fn an_extended_lease_is_longer_and_a_shortened_one_ends_sooner() {
 }
 
 #[tokio::test]
-async fn what_is_taken_at_most_once_is_gone_with_the_reply() {
+async fn at_most_once_receive_removes_the_item_on_delivery() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("gone"), item("stays")])).await.unwrap();
     let take = v1::ReceiveItemsRequest { parent: JOBS.into(), take: true, ..Default::default() };
@@ -90,7 +90,7 @@ async fn what_is_taken_at_most_once_is_gone_with_the_reply() {
 }
 
 #[tokio::test]
-async fn what_comes_after_the_lease_is_stale_and_changes_nothing() {
+async fn ack_nack_or_extend_after_lease_expiry_is_stale_and_has_no_effect() {
     let (cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
@@ -106,7 +106,7 @@ async fn what_comes_after_the_lease_is_stale_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn an_earlier_delivery_cannot_touch_the_next_one() {
+async fn settling_an_earlier_attempt_does_not_affect_the_current_delivery() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
@@ -122,7 +122,7 @@ async fn an_earlier_delivery_cannot_touch_the_next_one() {
 }
 
 #[tokio::test]
-async fn an_item_outlives_its_time_nowhere() {
+async fn item_is_not_delivered_after_its_time_to_live() {
     let (cluster, ada) = with_queue(plain()).await;
     let mortal = |body: &str| v1::NewItem { time_to_live: milliseconds(30_000), ..item(body) };
     ada.send(batch(JOBS, vec![mortal("held"), mortal("waits"), item("stays")])).await.unwrap();
@@ -137,7 +137,7 @@ async fn an_item_outlives_its_time_nowhere() {
 }
 
 #[tokio::test]
-async fn of_those_who_race_for_an_item_one_gets_it() {
+async fn exactly_one_of_several_concurrent_receivers_gets_an_item() {
     let (cluster, ada) = with_queue(plain()).await;
     let workers: Vec<Caller> = (0..4).map(|worker| ada.claiming(cluster.claims(&format!("worker-{worker}")))).collect();
     for round in 1..=50 {

@@ -43,7 +43,7 @@ async fn workers_with_one_token_are_not_given_each_others_jobs() {
 }
 
 #[tokio::test]
-async fn a_consumer_without_a_name_holds_what_it_held_wherever_its_stream_goes_on() {
+async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 9])).await.unwrap();
     let taken = ada.consume_as("1f", 2).await.take(2).await;
@@ -86,7 +86,7 @@ async fn a_newer_stream_of_a_consumer_ends_the_older() {
 }
 
 #[tokio::test]
-async fn a_burst_is_shared_among_those_who_wait() {
+async fn burst_of_items_is_shared_among_waiting_consumers() {
     const CONSUMERS: usize = 10;
     const ITEMS: usize = 60;
     let (_cluster, ada) = with_queue(plain()).await;
@@ -105,7 +105,7 @@ async fn a_burst_is_shared_among_those_who_wait() {
 }
 
 #[tokio::test]
-async fn a_consumer_that_was_full_goes_on_when_consumers_may_hold_more() {
+async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
     let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..plain() };
     let (_cluster, ada) = with_queue(most(1)).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
@@ -118,7 +118,7 @@ async fn a_consumer_that_was_full_goes_on_when_consumers_may_hold_more() {
 }
 
 #[tokio::test]
-async fn what_a_named_consumer_received_by_calls_is_its_own_on_a_stream() {
+async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
     let (_cluster, ada) = with_queue(plain()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     let named = v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", up_to(JOBS, 2)) };

@@ -17,7 +17,7 @@ fn purged(purged: u64, left: u64, revision: u64) -> Outcome {
 }
 
 #[test]
-fn items_that_wait_can_be_cancelled() {
+fn cancel_removes_waiting_items_but_not_leased_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
     shard.run(send_each(&[
@@ -41,7 +41,7 @@ fn items_that_wait_can_be_cancelled() {
 }
 
 #[test]
-fn cancelling_nothing_changes_nothing() {
+fn cancelling_only_leased_or_missing_items_changes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.lease(1);
@@ -52,7 +52,7 @@ fn cancelling_nothing_changes_nothing() {
 }
 
 #[test]
-fn ready_items_move_behind_the_last_of_another_queue() {
+fn move_appends_ready_items_to_the_destination_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("other", send(&["before"])));
     shard.run(send_each(&[("a", priority(0)), ("b", priority(9)), ("c", ttl(1_000)), ("d", priority(0))]));
@@ -80,7 +80,7 @@ fn ready_items_move_behind_the_last_of_another_queue() {
 }
 
 #[test]
-fn items_move_into_a_queue_that_is_made_for_them() {
+fn move_creates_a_missing_destination_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     assert_eq!(shard.run(move_items(Some("new"), 9)), moved(1, 0, 3));
@@ -92,7 +92,7 @@ fn items_move_into_a_queue_that_is_made_for_them() {
 }
 
 #[test]
-fn items_do_not_move_to_where_they_are() {
+fn move_to_the_same_queue_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     assert_eq!(shard.run(move_items(Some("jobs"), 9)), Outcome::Refused(Refusal::SameQueue));
@@ -100,7 +100,7 @@ fn items_do_not_move_to_where_they_are() {
 }
 
 #[test]
-fn a_queue_takes_what_is_moved_as_it_takes_a_send() {
+fn move_obeys_the_limits_and_state_of_the_destination_queue() {
     let mut shard = Shard::with_room();
     let two = SettingsPatch { max_items: Some(2), ..SettingsPatch::default() };
     shard.run(on("other", make(two)));
@@ -128,7 +128,7 @@ fn a_queue_takes_what_is_moved_as_it_takes_a_send() {
 }
 
 #[test]
-fn a_group_moves_in_its_order() {
+fn move_preserves_the_order_of_a_group() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["1", "2", "3"], || group("g")));
     assert_eq!(shard.run(move_items(Some("other"), 9)), moved(1, 2, 3), "the next is ready once the head has gone");
@@ -145,7 +145,7 @@ fn a_group_moves_in_its_order() {
 }
 
 #[test]
-fn one_move_carries_a_bounded_number_of_bytes() {
+fn one_move_command_stops_at_its_byte_limit() {
     let mut shard = Shard::with_room();
     let large = "x".repeat(300 << 10);
     for _ in 0..5 {
@@ -159,7 +159,7 @@ fn one_move_carries_a_bounded_number_of_bytes() {
 }
 
 #[test]
-fn dead_letters_go_back_to_where_they_died() {
+fn redrive_returns_dead_letters_to_their_original_queues() {
     let mut shard = Shard::with_room();
     let graves =
         || SettingsPatch { dead_letter_queue: Some(Some("graves".parse().unwrap())), ..SettingsPatch::default() };
@@ -191,7 +191,7 @@ fn dead_letters_go_back_to_where_they_died() {
 }
 
 #[test]
-fn ordinary_items_do_not_hold_up_dead_letters() {
+fn redrive_skips_items_that_are_not_dead_letters() {
     let mut shard = Shard::with_room();
     shard.run(on("jobs.dead", send_with(&["ordinary"; 5], || priority(9))));
     shard.run(send(&["a", "b"]));
@@ -206,7 +206,7 @@ fn ordinary_items_do_not_hold_up_dead_letters() {
 }
 
 #[test]
-fn dead_letters_of_a_queue_that_takes_none_do_not_hold_up_others() {
+fn redrive_skips_dead_letters_whose_original_queue_is_closed_or_full() {
     let mut shard = Shard::with_room();
     for name in ["closed", "full", "open"] {
         let graves = Some(Some("graves".parse().unwrap()));
@@ -237,7 +237,7 @@ fn dead_letters_of_a_queue_that_takes_none_do_not_hold_up_others() {
 }
 
 #[test]
-fn an_item_lives_no_longer_than_the_queue_that_it_moves_to_keeps_any() {
+fn moved_item_expires_within_the_retention_of_the_destination_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("other", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
     shard.run(send_each(&[("for ever", priority(0)), ("short", ttl(100)), ("long", ttl(9_000))]));
@@ -251,7 +251,7 @@ fn an_item_lives_no_longer_than_the_queue_that_it_moves_to_keeps_any() {
 }
 
 #[test]
-fn a_message_that_was_cancelled_may_be_sent_again() {
+fn message_id_of_a_cancelled_item_can_be_reused() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[
         ("a", message("m")),
@@ -296,7 +296,7 @@ fn purge_frees_message_ids_from_level_2_on() {
 }
 
 #[test]
-fn a_dead_letter_that_is_tried_again_has_a_new_life() {
+fn redriven_dead_letter_gets_a_new_expiry_time() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { retention_ms: Some(Some(700)), ..SettingsPatch::default() }));
     shard.run(send_with(&["a"], || ttl(100)));
@@ -315,7 +315,7 @@ fn a_dead_letter_that_is_tried_again_has_a_new_life() {
 }
 
 #[test]
-fn what_is_held_or_waits_for_its_time_does_not_move() {
+fn move_skips_leased_and_delayed_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
     shard.run(send_each(&[("held", priority(9)), ("late", late), ("head", group("g")), ("behind", group("g"))]));
@@ -327,7 +327,7 @@ fn what_is_held_or_waits_for_its_time_does_not_move() {
 }
 
 #[test]
-fn a_purge_discards_what_waits_and_leaves_what_is_held() {
+fn purge_discards_waiting_items_and_keeps_leased_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
     shard.run(send_each(&[
@@ -374,7 +374,7 @@ fn one_purge_discards_a_bounded_number_of_bytes() {
 }
 
 #[test]
-fn items_that_are_purged_one_by_one_are_bounded_in_bytes_too() {
+fn purge_of_items_with_options_stops_at_its_byte_limit() {
     let large = "x".repeat(1 << 20);
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
     for options in [priority(3), late] {
@@ -388,7 +388,7 @@ fn items_that_are_purged_one_by_one_are_bounded_in_bytes_too() {
 }
 
 #[test]
-fn purge_reads_no_item_behind_its_limit() {
+fn purge_reads_no_item_beyond_its_limit() {
     let mut shard = Shard::with_room();
     let large = "x".repeat(1 << 20);
     for id in ["a", "b", "c", "d", "e", "f"] {
@@ -400,7 +400,7 @@ fn purge_reads_no_item_behind_its_limit() {
 }
 
 #[test]
-fn a_purge_removes_a_group_without_waking_anyone() {
+fn purging_a_group_wakes_no_consumer() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a", "b", "c"], || group("g")));
     let mut effects = Vec::new();

@@ -23,7 +23,7 @@ fn letters(shard: &mut Shard, queue: &str) -> Vec<(DeliveredItem, DeadLetter)> {
 }
 
 #[test]
-fn an_item_that_was_tried_enough_is_a_dead_letter() {
+fn item_is_dead_lettered_after_max_attempts() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(3)));
     shard.run(send_with(&["a"], || priority(7)));
@@ -79,7 +79,7 @@ fn an_item_that_was_tried_enough_is_a_dead_letter() {
 }
 
 #[test]
-fn a_nack_of_the_last_attempt_buries_at_once() {
+fn nack_of_the_last_attempt_dead_letters_immediately() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(1)));
     shard.run(send(&["a"]));
@@ -92,7 +92,7 @@ fn a_nack_of_the_last_attempt_buries_at_once() {
 }
 
 #[test]
-fn a_rejected_item_is_a_dead_letter_whatever_its_attempts() {
+fn rejected_item_is_dead_lettered_regardless_of_attempts() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(0)));
     shard.run(send(&["a", "b"]));
@@ -110,7 +110,7 @@ fn a_rejected_item_is_a_dead_letter_whatever_its_attempts() {
 }
 
 #[test]
-fn without_a_bound_an_item_is_tried_for_ever_and_its_newest_failures_are_known() {
+fn item_without_attempt_limit_is_retried_and_keeps_its_newest_failures() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(0)));
     shard.run(send(&["a"]));
@@ -127,7 +127,7 @@ fn without_a_bound_an_item_is_tried_for_ever_and_its_newest_failures_are_known()
 }
 
 #[test]
-fn a_queue_says_where_its_dead_letters_go() {
+fn dead_letters_go_to_the_configured_queue() {
     let mut shard = Shard::with_room();
     shard.run(make(buried_in(Some("graves"))));
     shard.run(send(&["a", "b"]));
@@ -141,7 +141,7 @@ fn a_queue_says_where_its_dead_letters_go() {
 }
 
 #[test]
-fn a_queue_that_exists_takes_dead_letters_whatever_it_may_hold() {
+fn closed_or_full_queue_still_accepts_dead_letters() {
     let mut shard = Shard::with_room();
     let closed = SettingsPatch { state: Some(crate::QueueState::Closed), max_items: Some(1), ..attempts(5) };
     shard.run(on("graves", make(closed.clone())));
@@ -156,7 +156,7 @@ fn a_queue_that_exists_takes_dead_letters_whatever_it_may_hold() {
 }
 
 #[test]
-fn a_long_name_is_cut_to_make_room_for_the_ending() {
+fn long_queue_name_is_truncated_to_fit_the_dead_letter_suffix() {
     let mut shard = Shard::with_room();
     let longest = format!("{}é", "q".repeat(126));
     shard.run(on(&longest, send(&["a"])));
@@ -180,7 +180,7 @@ fn a_long_name_is_cut_to_make_room_for_the_ending() {
 }
 
 #[test]
-fn dead_letters_do_not_die_again() {
+fn dead_letter_is_not_dead_lettered_again() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a"], || priority(3)));
     shard.lease(1);
@@ -198,7 +198,7 @@ fn dead_letters_do_not_die_again() {
 }
 
 #[test]
-fn what_was_sent_among_dead_letters_can_die_itself() {
+fn item_sent_directly_to_a_dead_letter_queue_can_be_dead_lettered() {
     let mut shard = Shard::with_room();
     shard.run(on("jobs.dead", send(&["ordinary"])));
     shard.run(on("jobs.dead", lease(1)));
@@ -208,7 +208,7 @@ fn what_was_sent_among_dead_letters_can_die_itself() {
 }
 
 #[test]
-fn dead_letters_live_as_long_as_their_queue_says() {
+fn dead_letters_expire_by_the_retention_of_the_dead_letter_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("jobs.dead", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
     shard.run(send_with(&["a"], || ItemOptions { ttl_ms: Some(100), ..group("g") }));
@@ -227,7 +227,7 @@ fn dead_letters_live_as_long_as_their_queue_says() {
 }
 
 #[test]
-fn many_deaths_in_one_step_make_one_queue() {
+fn many_dead_letters_in_one_command_create_one_dead_letter_queue() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(1)));
     shard.run(send(&["x"; 100]));

@@ -16,7 +16,7 @@ fn names(shard: &Shard) -> Vec<String> {
 }
 
 #[test]
-fn a_queue_that_holds_nothing_is_deleted() {
+fn only_an_empty_queue_can_be_deleted() {
     let mut shard = Shard::with_room();
     assert_eq!(shard.run(delete_queue()), Outcome::Refused(Refusal::QueueNotFound));
     shard.run(send_with(&["a", "b"], || message("m")));
@@ -36,7 +36,7 @@ fn a_queue_that_holds_nothing_is_deleted() {
 }
 
 #[test]
-fn nothing_is_left_of_a_deleted_queue_once_its_memory_is_over() {
+fn deleted_queue_leaves_no_keys_after_its_records_expire() {
     let mut shard = Shard::with_room();
     let empty = shard.tables.dump().len();
     shard.run(send_with(&["a"], || message("m")));
@@ -56,7 +56,7 @@ fn nothing_is_left_of_a_deleted_queue_once_its_memory_is_over() {
 }
 
 #[test]
-fn a_delivery_of_a_deleted_queue_fits_no_item_of_the_next() {
+fn ack_for_a_deleted_queue_is_stale_in_the_recreated_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(lease_as(1, crate::Receiver::Unnamed, false, 1_000));
@@ -72,7 +72,7 @@ fn a_delivery_of_a_deleted_queue_fits_no_item_of_the_next() {
 }
 
 #[test]
-fn a_queue_of_dead_letters_is_made_again_when_it_is_needed() {
+fn deleted_dead_letter_queue_is_recreated_on_demand() {
     let mut shard = Shard::with_room();
     let graves = Some(Some("graves".parse().unwrap()));
     shard.run(make(SettingsPatch { dead_letter_queue: graves, ..SettingsPatch::default() }));
@@ -88,7 +88,7 @@ fn a_queue_of_dead_letters_is_made_again_when_it_is_needed() {
 }
 
 #[test]
-fn a_queue_whose_dead_letters_would_be_its_own_is_deleted_as_any() {
+fn queue_that_is_its_own_default_dead_letter_queue_can_be_deleted() {
     let mut shard = Shard::with_room();
     let name = "x".repeat(128);
     shard.run(on(&name, send(&["a"])));
@@ -102,7 +102,7 @@ fn a_queue_whose_dead_letters_would_be_its_own_is_deleted_as_any() {
 }
 
 #[test]
-fn no_more_deleted_queues_are_remembered_than_may_be() {
+fn too_many_recently_deleted_queues_block_queue_creation() {
     let mut shard = Shard::with_room();
     let once = || [make(SettingsPatch::default()).into(), delete_queue().into()];
     for _ in 0..MAX_DELETED_QUEUES / 1_000 {
@@ -116,7 +116,7 @@ fn no_more_deleted_queues_are_remembered_than_may_be() {
 }
 
 #[test]
-fn deleted_queues_and_those_of_dead_letters_do_not_count_for_the_limit() {
+fn deleted_and_dead_letter_queues_do_not_count_towards_the_queue_limit() {
     let mut shard = Shard::with_room();
     let name = |number: u32| format!("q{number}").parse::<QueueName>().unwrap();
     shard.run(send(&["a"]));

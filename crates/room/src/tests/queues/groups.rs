@@ -37,7 +37,7 @@ fn priority_does_not_reorder_a_group() {
 }
 
 #[test]
-fn a_head_that_failed_keeps_its_turn() {
+fn failed_item_stays_first_in_its_group() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a", "b"], || group("g")));
     shard.lease(9);
@@ -58,7 +58,7 @@ fn a_head_that_failed_keeps_its_turn() {
 }
 
 #[test]
-fn the_turn_passes_whichever_way_the_head_goes() {
+fn next_item_of_a_group_becomes_ready_however_the_first_is_removed() {
     type Way = (&'static str, fn(&mut Shard));
     let ways: [Way; 8] = [
         ("acked", |shard| {
@@ -108,7 +108,7 @@ fn the_turn_passes_whichever_way_the_head_goes() {
 }
 
 #[test]
-fn an_item_that_goes_from_the_middle_moves_nobody() {
+fn cancelling_a_middle_item_of_a_group_makes_no_item_ready() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a", "b", "c"], || group("g")));
     shard.run(cancel(&[2]));
@@ -120,7 +120,7 @@ fn an_item_that_goes_from_the_middle_moves_nobody() {
 }
 
 #[test]
-fn a_delay_holds_up_the_group_of_a_head_and_none_else() {
+fn delayed_item_blocks_only_its_own_group() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..group("g") };
     shard.run(send_each(&[("a", late), ("b", group("g")), ("c", group("h"))]));
@@ -133,7 +133,7 @@ fn a_delay_holds_up_the_group_of_a_head_and_none_else() {
 }
 
 #[test]
-fn the_next_of_a_group_whose_head_outlived_its_time_keeps_its_place() {
+fn successor_of_an_expired_group_item_is_delivered_in_send_order() {
     let mut shard = Shard::with_room();
     let short = ItemOptions { ttl_ms: Some(10), ..group("g") };
     shard.run(send_each(&[
@@ -151,7 +151,7 @@ fn the_next_of_a_group_whose_head_outlived_its_time_keeps_its_place() {
 }
 
 #[test]
-fn the_next_of_a_group_goes_before_what_is_lower() {
+fn successor_of_an_expired_group_item_precedes_lower_priorities() {
     let mut shard = Shard::with_room();
     let short = |priority| ItemOptions { ttl_ms: Some(10), ..of("g", priority) };
     shard.run(send_each(&[
@@ -169,7 +169,7 @@ fn the_next_of_a_group_goes_before_what_is_lower() {
 }
 
 #[test]
-fn groups_are_told_apart_by_every_byte() {
+fn group_names_that_differ_in_any_byte_are_separate_groups() {
     let mut shard = Shard::with_room();
     let names = ["", "g", "g\0", "g\0\0", "\0", "h", "gh"];
     let items: Vec<_> = names.iter().chain(&names).map(|name| ("x", group(name))).collect();
@@ -183,7 +183,7 @@ fn groups_are_told_apart_by_every_byte() {
 }
 
 #[test]
-fn a_dropped_head_passes_its_turn() {
+fn dropping_the_first_item_of_a_group_makes_the_next_ready() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch {
         max_items: Some(3),

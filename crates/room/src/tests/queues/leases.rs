@@ -12,7 +12,7 @@ fn session(sequence: u64) -> Receiver {
 }
 
 #[test]
-fn no_more_is_leased_than_may_be_in_flight() {
+fn leasing_stops_at_the_default_in_flight_limit() {
     let mut shard = Shard::with_room();
     for _ in 0..9 {
         shard.run(send(&["x"; 128]));
@@ -25,7 +25,7 @@ fn no_more_is_leased_than_may_be_in_flight() {
 }
 
 #[test]
-fn a_queue_says_how_much_may_be_in_flight() {
+fn leasing_stops_at_the_configured_in_flight_limit() {
     let mut shard = Shard::with_room();
     let most = |most| SettingsPatch { max_in_flight: Some(most), ..SettingsPatch::default() };
     shard.run(make(most(2)));
@@ -44,7 +44,7 @@ fn a_queue_says_how_much_may_be_in_flight() {
 }
 
 #[test]
-fn a_consumer_that_holds_less_is_told_of() {
+fn ending_a_lease_emits_a_wake_up_for_its_consumer() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d"]));
     let applied = shard.entry(vec![lease_for("a", 2, 2).into(), lease_for("b", 1, 0).into()]);
@@ -90,7 +90,7 @@ fn a_consumer_holds_no_more_than_its_window() {
 }
 
 #[test]
-fn a_queue_bounds_what_each_consumer_holds() {
+fn leasing_stops_at_the_limit_per_consumer() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { max_in_flight_per_consumer: Some(2), ..SettingsPatch::default() }));
     shard.run(send(&["x"; 9]));
@@ -104,7 +104,7 @@ fn a_queue_bounds_what_each_consumer_holds() {
 }
 
 #[test]
-fn a_lease_fits_a_frame_but_one_item_always_goes() {
+fn lease_stops_at_its_byte_limit_but_delivers_at_least_one_item() {
     let mut shard = Shard { level: FeatureLevel::FIRST, ..Shard::with_room() };
     let large = "x".repeat(256 << 10);
     shard.run(send(&[&large, &large, &large, &large]));
@@ -117,7 +117,7 @@ fn a_lease_fits_a_frame_but_one_item_always_goes() {
 }
 
 #[test]
-fn a_lease_runs_as_long_as_the_queue_says_unless_the_receive_does() {
+fn lease_duration_defaults_to_the_queue_setting() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { lease_ms: Some(7_000), ..SettingsPatch::default() }));
     shard.run(send(&["a", "b"]));
@@ -127,7 +127,7 @@ fn a_lease_runs_as_long_as_the_queue_says_unless_the_receive_does() {
 }
 
 #[test]
-fn a_receive_sent_again_gets_what_it_still_holds() {
+fn retried_receive_returns_the_deliveries_it_still_holds() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d"]));
     let first = leased(shard.run(lease_as(2, session(1), false, 30_000)));
@@ -145,7 +145,7 @@ fn a_receive_sent_again_gets_what_it_still_holds() {
 }
 
 #[test]
-fn a_lost_lease_is_not_returned_to_the_receive_sent_again() {
+fn retried_receive_does_not_return_an_expired_lease() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     let receiver = Receiver::Request { participant: "ann".parse().unwrap(), request_id: Bytes::from_static(b"r1") };
@@ -159,7 +159,7 @@ fn a_lost_lease_is_not_returned_to_the_receive_sent_again() {
 }
 
 #[test]
-fn what_is_taken_is_gone_at_once() {
+fn at_most_once_receive_deletes_items_immediately() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("a", priority(0)), ("b", ttl(9_000)), ("c", priority(5)), ("d", priority(0))]));
     let taken = leased(shard.run(take(3)));
@@ -178,7 +178,7 @@ fn what_is_taken_is_gone_at_once() {
 }
 
 #[test]
-fn a_receive_that_takes_is_not_bound_by_what_others_hold() {
+fn at_most_once_receive_ignores_the_in_flight_limit() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { max_in_flight: Some(1), ..SettingsPatch::default() }));
     shard.run(send(&["a", "b", "c"]));
@@ -187,7 +187,7 @@ fn a_receive_that_takes_is_not_bound_by_what_others_hold() {
 }
 
 #[test]
-fn what_outlived_its_time_is_not_delivered() {
+fn expired_item_is_not_delivered() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("a", ttl(10)), ("b", ttl(20)), ("c", ttl(10)), ("d", priority(0))]));
     shard.wait(10);
@@ -197,7 +197,7 @@ fn what_outlived_its_time_is_not_delivered() {
 }
 
 #[test]
-fn a_lease_that_removed_all_it_may_lets_the_receiver_look_again() {
+fn lease_that_hits_its_limit_of_expired_items_wakes_consumers_to_retry() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
         shard.run(send_with(&["short"; 100], || ttl(10)));
@@ -212,7 +212,7 @@ fn a_lease_that_removed_all_it_may_lets_the_receiver_look_again() {
 }
 
 #[test]
-fn a_lease_reads_no_item_behind_those_it_may_take() {
+fn lease_reads_only_the_items_it_delivers() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("low", priority(0)), ("high", priority(1)), ("high too", priority(1))]));
     let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
@@ -221,7 +221,7 @@ fn a_lease_reads_no_item_behind_those_it_may_take() {
 }
 
 #[test]
-fn leases_by_priority_leave_nothing_behind() {
+fn leasing_mixed_priorities_skips_no_item() {
     let mut shard = Shard::with_room();
     for round in 0..20u8 {
         shard.run(send_with(&["x", "y"], || priority(round % 10)));
@@ -240,7 +240,7 @@ fn leases_by_priority_leave_nothing_behind() {
 }
 
 #[test]
-fn a_lease_leaves_the_queue_as_it_was_when_there_is_nothing() {
+fn lease_without_ready_items_writes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.lease(1);
@@ -253,7 +253,7 @@ fn a_lease_leaves_the_queue_as_it_was_when_there_is_nothing() {
 }
 
 #[test]
-fn a_delivery_that_nobody_tried_is_no_attempt() {
+fn released_delivery_does_not_count_as_an_attempt() {
     let mut shard = Shard::with_room();
     let settings = SettingsPatch { max_attempts: Some(2), backoff_ms: Some(100), ..SettingsPatch::default() };
     shard.run(make(settings));
@@ -279,7 +279,7 @@ fn a_delivery_that_nobody_tried_is_no_attempt() {
 }
 
 #[test]
-fn a_call_takes_more_bytes_at_once_than_a_stream() {
+fn unary_receive_has_a_higher_byte_limit_than_a_stream() {
     let large = "x".repeat(64 << 10);
     for (level, of_call, of_stream) in [(FeatureLevel::FIRST, 11, 11), (FeatureLevel::LATEST, 32, 11)] {
         let mut shard = Shard { level, ..Shard::with_room() };

@@ -53,7 +53,7 @@ fn full_house() -> Shard {
 }
 
 #[test]
-fn items_are_read_by_place_in_pages() {
+fn items_are_listed_by_state_in_pages() {
     let shard = full_house();
     for limit in [1, 2, 9] {
         let numbers = |place| all(&shard, place, limit).iter().map(|item| item.number).collect::<Vec<_>>();
@@ -71,7 +71,7 @@ fn items_are_read_by_place_in_pages() {
 }
 
 #[test]
-fn an_item_is_read_with_all_that_is_known_of_it() {
+fn listed_item_includes_its_metadata_and_state() {
     let shard = full_house();
     let first = |place| all(&shard, place, 9).remove(0);
     let seven = first(ItemPlace::Ready);
@@ -130,7 +130,7 @@ fn an_expired_item_is_not_found() {
 }
 
 #[test]
-fn attempts_and_deaths_are_read() {
+fn listed_items_include_attempts_and_dead_letter_details() {
     let mut shard = full_house();
     shard.run(nack(&[(2, 1)], None));
     shard.run(reject(&[(6, 1)]));
@@ -175,7 +175,7 @@ fn ready_items_are_read_in_order_however_they_came_to_be_ready() {
 }
 
 #[test]
-fn a_page_goes_on_where_items_went_meanwhile() {
+fn paging_continues_after_the_cursor_item_was_removed() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 6]));
     let position = page(&shard, ItemPlace::Ready, None, (2, usize::MAX)).1;
@@ -185,7 +185,7 @@ fn a_page_goes_on_where_items_went_meanwhile() {
 }
 
 #[test]
-fn consumers_are_read_with_what_they_hold() {
+fn consumers_are_listed_with_their_lease_counts() {
     let mut shard = full_house();
     shard.run(lease_for("a", 1, 0));
     let consumers = |shard: &Shard, limit| {
@@ -204,7 +204,7 @@ fn consumers_are_read_with_what_they_hold() {
 }
 
 #[test]
-fn what_a_consumer_holds_is_read_back_as_it_was_delivered() {
+fn reading_the_leases_of_a_consumer_returns_the_original_deliveries() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d", "e"]));
     let receiver = Receiver::Consumer { participant: ann() };
@@ -234,7 +234,7 @@ fn what_a_consumer_holds_is_read_back_as_it_was_delivered() {
 }
 
 #[test]
-fn the_attempt_that_holds_an_item_is_read() {
+fn attempt_number_is_returned_only_for_in_flight_items() {
     let shard = full_house();
     let attempt = |item| read::attempt_in_flight(&shard.tables, GROUP, ROOM, &queue(), item).unwrap();
     assert_eq!([1, 2, 5, 99].map(attempt), [None, Some(1), None, None]);
@@ -243,7 +243,7 @@ fn the_attempt_that_holds_an_item_is_read() {
 }
 
 #[test]
-fn stats_tell_age_rates_and_dead_letters() {
+fn queue_stats_report_age_rates_and_dead_letters() {
     let mut shard = Shard::with_room();
     // A rate window begins at this time.
     shard.now = 1_000_000;
@@ -277,7 +277,7 @@ fn stats_tell_age_rates_and_dead_letters() {
 }
 
 #[test]
-fn a_queue_tells_its_sizes() {
+fn queue_view_reports_item_counts_and_bytes() {
     let shard = full_house();
     let view = shard.view("jobs");
     assert_eq!((view.ready, view.leased, view.delayed, view.grouped), (3, 2, 2, 2));
@@ -287,7 +287,7 @@ fn a_queue_tells_its_sizes() {
 }
 
 #[test]
-fn reads_of_a_room_being_removed_find_less_and_never_fail() {
+fn queue_reads_never_fail_while_the_room_is_being_purged() {
     let mut shard = full_house();
     shard.run(delete_room());
     let operations: Vec<Operation> = vec![advance(1); 200];

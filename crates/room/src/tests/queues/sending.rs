@@ -51,7 +51,7 @@ fn items_of_a_higher_priority_go_first() {
 }
 
 #[test]
-fn a_queue_is_made_only_if_asked_for() {
+fn missing_queue_is_created_only_with_the_create_flag() {
     let mut shard = Shard::with_room();
     let without_create = |mut operation: Operation| {
         match &mut operation {
@@ -83,7 +83,7 @@ fn a_queue_is_made_only_if_asked_for() {
 }
 
 #[test]
-fn a_room_that_is_gone_has_no_queues() {
+fn queue_operations_in_a_deleted_room_are_refused() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(delete_room());
@@ -101,7 +101,7 @@ fn a_room_that_is_gone_has_no_queues() {
 }
 
 #[test]
-fn a_room_holds_a_bounded_number_of_queues() {
+fn creating_a_queue_over_the_room_limit_is_refused() {
     let mut shard = Shard::with_room();
     let named = |index: u32| on(&format!("q{index:05}"), send(&["a"]));
     for first in (0..conclave_types::limits::MAX_QUEUES_PER_ROOM).step_by(250) {
@@ -133,7 +133,7 @@ fn a_room_holds_a_bounded_number_of_queues() {
 }
 
 #[test]
-fn a_delayed_item_waits_for_its_time() {
+fn delayed_item_becomes_ready_when_its_delay_ends() {
     let mut shard = Shard::with_room();
     let after = |ms| ItemOptions { not_before: NotBefore::After(ms), ..priority(3) };
     let at = |time| ItemOptions { not_before: NotBefore::At(Timestamp(time)), ..ItemOptions::default() };
@@ -163,7 +163,7 @@ fn a_delayed_item_waits_for_its_time() {
 }
 
 #[test]
-fn an_earlier_item_is_not_held_up_by_a_later_one() {
+fn item_with_a_short_delay_is_not_blocked_by_a_longer_delay() {
     let mut shard = Shard::with_room();
     let after = |ms| move || ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
     shard.run(send_with(&["late"], after(5_000)));
@@ -183,7 +183,7 @@ fn an_earlier_item_is_not_held_up_by_a_later_one() {
 }
 
 #[test]
-fn a_message_sent_again_is_no_second_item() {
+fn send_with_a_duplicate_message_id_adds_no_item() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("a", message("m1")), ("b", message("m2")), ("c", ItemOptions::default())]));
     let before = shard.revision();
@@ -208,7 +208,7 @@ fn a_message_sent_again_is_no_second_item() {
 }
 
 #[test]
-fn a_message_is_known_in_one_queue_and_whatever_became_of_it() {
+fn message_id_is_deduplicated_per_queue_even_after_an_ack() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a"], || message("m")));
     assert_eq!(shard.run(on("other", send_with(&["a"], || message("m")))), sent(1, 3));
@@ -222,7 +222,7 @@ fn a_message_is_known_in_one_queue_and_whatever_became_of_it() {
 }
 
 #[test]
-fn a_message_is_forgotten_when_its_window_ends() {
+fn message_id_expires_after_the_deduplication_window() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
     shard.run(send_with(&["a"], || message("m")));
@@ -247,7 +247,7 @@ fn a_message_is_forgotten_when_its_window_ends() {
 }
 
 #[test]
-fn a_queue_without_a_window_knows_no_messages() {
+fn zero_deduplication_window_detects_no_duplicates() {
     let mut shard = Shard::with_room();
     let window = |ms| SettingsPatch { deduplication_window_ms: Some(ms), ..SettingsPatch::default() };
     shard.run(make(window(0)));
@@ -262,7 +262,7 @@ fn a_queue_without_a_window_knows_no_messages() {
 }
 
 #[test]
-fn forgetting_messages_keeps_to_its_limit() {
+fn expiring_message_ids_stops_at_the_work_limit() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
     for first in 0..3 {
@@ -279,7 +279,7 @@ fn forgetting_messages_keeps_to_its_limit() {
 }
 
 #[test]
-fn a_send_of_nothing_makes_a_whole_queue() {
+fn empty_send_creates_a_valid_empty_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&[]));
     audit(&shard.tables);
@@ -338,7 +338,7 @@ fn each_visible_change_is_one_revision() {
 }
 
 #[test]
-fn a_queue_is_woken_once_an_entry() {
+fn several_sends_in_one_entry_wake_consumers_once() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![send(&["a"]).into(), send(&["b"]).into(), ack(&[(9, 9)]).into()]);
     assert_eq!(wakes(applied.effects), ["jobs"]);

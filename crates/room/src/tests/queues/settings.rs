@@ -21,7 +21,7 @@ fn bounds(max_items: u64, max_bytes: u64, overflow: Overflow) -> SettingsPatch {
 const FULL: Outcome = Outcome::Refused(Refusal::QueueFull);
 
 #[test]
-fn a_queue_is_made_once_with_the_settings_that_are_given() {
+fn create_queue_applies_its_settings_and_refuses_an_existing_queue() {
     let mut shard = Shard::with_room();
     let settings = SettingsPatch { max_attempts: Some(3), backoff_ms: Some(100), ..SettingsPatch::default() };
     assert!(matches!(shard.run(make(settings)), Outcome::QueueConfigured { .. }));
@@ -35,7 +35,7 @@ fn a_queue_is_made_once_with_the_settings_that_are_given() {
 }
 
 #[test]
-fn a_change_leaves_what_it_does_not_name() {
+fn settings_update_leaves_unspecified_fields_unchanged() {
     let mut shard = Shard::with_room();
     let everything = SettingsPatch {
         state: Some(QueueState::Paused),
@@ -68,7 +68,7 @@ fn a_change_leaves_what_it_does_not_name() {
 }
 
 #[test]
-fn a_queue_does_not_bury_in_itself() {
+fn queue_cannot_be_configured_as_its_own_dead_letter_queue() {
     let mut shard = Shard::with_room();
     let own = || SettingsPatch { dead_letter_queue: Some(Some(queue())), ..SettingsPatch::default() };
     let before = shard.tables.dump();
@@ -80,7 +80,7 @@ fn a_queue_does_not_bury_in_itself() {
 }
 
 #[test]
-fn a_paused_queue_takes_items_and_hands_out_none() {
+fn paused_queue_accepts_sends_but_delivers_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     let held = Receiver::Request { participant: "ann".parse().unwrap(), request_id: "r".into() };
@@ -99,7 +99,7 @@ fn a_paused_queue_takes_items_and_hands_out_none() {
 }
 
 #[test]
-fn a_closed_queue_takes_nothing_and_hands_out_nothing() {
+fn closed_queue_refuses_sends_and_delivers_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     shard.lease(1);
@@ -114,7 +114,7 @@ fn a_closed_queue_takes_nothing_and_hands_out_nothing() {
 }
 
 #[test]
-fn time_passes_in_a_paused_queue_too() {
+fn timers_still_fire_in_a_paused_queue() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     shard.run(send_each(&[("a", priority(0)), ("b", late), ("c", ttl(100))]));
@@ -127,7 +127,7 @@ fn time_passes_in_a_paused_queue_too() {
 }
 
 #[test]
-fn a_full_queue_refuses_what_does_not_fit_as_a_whole() {
+fn send_that_exceeds_the_item_limit_is_refused_entirely() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(3, 0, Overflow::Reject)));
     shard.run(send(&["a", "b"]));
@@ -142,7 +142,7 @@ fn a_full_queue_refuses_what_does_not_fit_as_a_whole() {
 }
 
 #[test]
-fn a_queue_is_bounded_in_bytes() {
+fn send_that_exceeds_the_byte_limit_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(99, 10, Overflow::Reject)));
     assert_eq!(shard.run(send(&["12345", "67890"])), sent(1, 3));
@@ -154,7 +154,7 @@ fn a_queue_is_bounded_in_bytes() {
 }
 
 #[test]
-fn duplicates_need_no_room() {
+fn duplicate_sends_do_not_count_against_the_queue_limit() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(2, 0, Overflow::Reject)));
     shard.run(send_with(&["a"], || message("m")));
@@ -170,7 +170,7 @@ fn duplicates_need_no_room() {
 }
 
 #[test]
-fn the_oldest_of_the_lowest_priority_make_room() {
+fn overflow_drops_the_oldest_items_of_the_lowest_priority() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(4, 0, Overflow::DropOldest)));
     shard.run(send_each(&[("a", priority(5)), ("b", priority(1)), ("c", priority(1)), ("d", priority(9))]));
@@ -183,7 +183,7 @@ fn the_oldest_of_the_lowest_priority_make_room() {
 }
 
 #[test]
-fn only_what_waits_makes_room() {
+fn overflow_never_drops_leased_or_delayed_items() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(3, 0, Overflow::DropOldest)));
     let late = ItemOptions { not_before: NotBefore::After(9_000), ..ItemOptions::default() };
@@ -198,7 +198,7 @@ fn only_what_waits_makes_room() {
 }
 
 #[test]
-fn bytes_make_room_as_items_do() {
+fn exceeding_the_byte_limit_drops_the_oldest_items() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(99, 10, Overflow::DropOldest)));
     shard.run(send(&["1234", "5678", "90"]));
@@ -210,7 +210,7 @@ fn bytes_make_room_as_items_do() {
 }
 
 #[test]
-fn one_send_puts_out_a_bounded_number() {
+fn one_send_drops_at_most_1024_items_from_a_full_queue() {
     let mut shard = Shard::with_room();
     for _ in 0..10 {
         shard.run(send(&["x"; 128]));
@@ -225,7 +225,7 @@ fn one_send_puts_out_a_bounded_number() {
 }
 
 #[test]
-fn one_large_item_takes_the_place_of_very_many() {
+fn large_send_exceeds_the_byte_limit_until_later_sends_drop_the_rest() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(1 << 20, 2_000, Overflow::DropOldest)));
     for _ in 0..16 {
@@ -242,7 +242,7 @@ fn one_large_item_takes_the_place_of_very_many() {
 }
 
 #[test]
-fn large_items_that_replace_small_ones_never_fill_twice_what_there_is() {
+fn large_sends_never_grow_a_queue_beyond_twice_its_byte_limit() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(1 << 20, 8_000, Overflow::DropOldest)));
     for _ in 0..64 {
@@ -262,7 +262,7 @@ fn large_items_that_replace_small_ones_never_fill_twice_what_there_is() {
 }
 
 #[test]
-fn who_holds_as_much_as_one_may_hears_that_it_may_hold_more() {
+fn raising_the_limit_per_consumer_wakes_consumers() {
     let bound = |most| SettingsPatch { max_in_flight_per_consumer: Some(most), ..SettingsPatch::default() };
     let mut shard = Shard::with_room();
     shard.run(make(bound(1)));
@@ -275,7 +275,7 @@ fn who_holds_as_much_as_one_may_hears_that_it_may_hold_more() {
 }
 
 #[test]
-fn a_wait_doubles_with_each_failure() {
+fn redelivery_delay_doubles_with_each_failure() {
     let mut shard = Shard::with_room();
     let settings = SettingsPatch {
         backoff_ms: Some(100),
@@ -308,7 +308,7 @@ fn a_wait_doubles_with_each_failure() {
 }
 
 #[test]
-fn a_bound_on_attempts_holds_from_now_on() {
+fn lowered_attempt_limit_applies_at_the_next_failure() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     for attempt in 1..=5 {

@@ -20,7 +20,7 @@ fn acked_item_is_never_redelivered() {
 }
 
 #[test]
-fn a_delivery_counts_up_to_its_deadline_and_not_a_millisecond_longer() {
+fn delivery_can_be_settled_at_its_deadline_but_not_later() {
     let operations: [fn() -> Operation; 4] =
         [|| ack(&[(1, 1)]), || nack(&[(1, 1)], None), || reject(&[(1, 1)]), || extend(&[(1, 1)], 1_000)];
     for (wait, expected) in [(30_000, Done), (30_001, Stale)] {
@@ -35,7 +35,7 @@ fn a_delivery_counts_up_to_its_deadline_and_not_a_millisecond_longer() {
 }
 
 #[test]
-fn a_delivery_that_was_never_issued_spoils_the_whole_command() {
+fn unknown_delivery_id_refuses_the_whole_command() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("a", group("g")), ("b", group("g")), ("c", group("h")), ("d", priority(0))]));
     shard.lease(2);
@@ -55,7 +55,7 @@ fn a_delivery_that_was_never_issued_spoils_the_whole_command() {
 }
 
 #[test]
-fn an_item_given_back_is_ready_at_once_or_after_a_wait() {
+fn nacked_item_is_ready_immediately_or_after_its_delay() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);
@@ -75,7 +75,7 @@ fn an_item_given_back_is_ready_at_once_or_after_a_wait() {
 }
 
 #[test]
-fn a_second_word_on_a_delivery_changes_nothing() {
+fn settling_a_delivery_twice_changes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(2);
@@ -132,7 +132,7 @@ fn a_lease_may_be_made_longer_and_shorter() {
 }
 
 #[test]
-fn a_lease_is_extended_from_now_and_by_default_as_the_queue_says() {
+fn lease_extension_counts_from_now_and_defaults_to_the_queue_setting() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { lease_ms: Some(2_000), ..SettingsPatch::default() }));
     shard.run(send(&["a"]));
@@ -150,7 +150,7 @@ fn a_lease_is_extended_from_now_and_by_default_as_the_queue_says() {
 }
 
 #[test]
-fn what_happened_is_counted() {
+fn queue_totals_count_sends_deliveries_acks_and_failures() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);

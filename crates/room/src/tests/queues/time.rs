@@ -7,7 +7,7 @@ use crate::{DeliveryResult, Endings, ItemOptions, NotBefore, Outcome, Receiver, 
 use DeliveryResult::{AlreadyDone, Done, Stale};
 
 #[test]
-fn a_lease_that_ended_returns_the_item_to_its_place() {
+fn expired_lease_requeues_the_item_in_its_original_order() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
@@ -24,7 +24,7 @@ fn a_lease_that_ended_returns_the_item_to_its_place() {
 }
 
 #[test]
-fn time_never_goes_back() {
+fn shard_clock_never_moves_backwards() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.lease(1);
@@ -36,7 +36,7 @@ fn time_never_goes_back() {
 }
 
 #[test]
-fn an_ack_is_forgotten_after_its_time() {
+fn repeated_ack_is_stale_after_the_ack_record_expires() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);
@@ -54,7 +54,7 @@ fn an_ack_is_forgotten_after_its_time() {
 }
 
 #[test]
-fn ending_leases_keeps_to_its_limit() {
+fn expiring_leases_stops_at_the_work_limit() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 50]));
     shard.lease_apart(50);
@@ -68,7 +68,7 @@ fn ending_leases_keeps_to_its_limit() {
 }
 
 #[test]
-fn ending_delays_keeps_to_its_limit() {
+fn making_delayed_items_ready_stops_at_the_work_limit() {
     let mut shard = Shard::with_room();
     let late = || ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     shard.run(send_with(&["x"; 50], late));
@@ -82,7 +82,7 @@ fn ending_delays_keeps_to_its_limit() {
 }
 
 #[test]
-fn ending_lives_keeps_to_its_limit() {
+fn expiring_items_stops_at_the_work_limit() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["x"; 50], || ttl(100)));
     shard.wait(100);
@@ -95,7 +95,7 @@ fn ending_lives_keeps_to_its_limit() {
 }
 
 #[test]
-fn items_go_when_their_life_is_over_wherever_they_wait() {
+fn items_expire_in_every_waiting_state() {
     let mut shard = Shard::with_room();
     let short = |options| ItemOptions { ttl_ms: Some(100), ..options };
     shard.run(send_each(&[
@@ -125,7 +125,7 @@ fn items_go_when_their_life_is_over_wherever_they_wait() {
 }
 
 #[test]
-fn an_item_that_waits_longer_than_it_lives_is_delivered() {
+fn time_to_live_starts_when_the_delay_ends() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { retention_ms: Some(Some(24 * 60 * MINUTE)), ..SettingsPatch::default() }));
     let late = |not_before, ttl_ms| ItemOptions { not_before, ttl_ms, ..ItemOptions::default() };
@@ -147,7 +147,7 @@ fn an_item_that_waits_longer_than_it_lives_is_delivered() {
 
 /// The items are so large that one entry cannot handle all due items.
 #[test]
-fn what_is_due_is_bounded_in_bytes_too() {
+fn timer_work_stops_at_the_byte_limit() {
     let large = "x".repeat(1 << 20);
     let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     let dies = SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() };
@@ -173,7 +173,7 @@ fn what_is_due_is_bounded_in_bytes_too() {
 }
 
 #[test]
-fn an_item_that_is_held_outlives_its_time_until_it_is_given_back() {
+fn leased_item_does_not_expire_until_it_is_settled() {
     for (given_back, is_acked) in
         [(ack(&[(1, 1)]), true), (nack(&[(1, 1)], Some(50)), false), (reject(&[(1, 1)]), false)]
     {
@@ -193,7 +193,7 @@ fn an_item_that_is_held_outlives_its_time_until_it_is_given_back() {
 }
 
 #[test]
-fn an_item_whose_lease_ends_after_its_life_is_gone() {
+fn item_past_its_time_to_live_is_deleted_when_its_lease_expires() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a"], || ttl(100)));
     shard.lease(1);
@@ -208,7 +208,7 @@ fn an_item_whose_lease_ends_after_its_life_is_gone() {
 }
 
 #[test]
-fn an_item_given_back_lives_on_up_to_its_end() {
+fn nacked_item_keeps_its_original_expiry_time() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a"], || ttl(100)));
     shard.lease(1);
@@ -225,7 +225,7 @@ fn an_item_given_back_lives_on_up_to_its_end() {
 }
 
 #[test]
-fn a_queue_bounds_the_life_of_its_items() {
+fn queue_retention_caps_the_time_to_live_of_items() {
     let mut shard = Shard::with_room();
     let keep = |ms| SettingsPatch { retention_ms: Some(ms), ..SettingsPatch::default() };
     shard.run(make(keep(Some(1_000))));
@@ -241,7 +241,7 @@ fn a_queue_bounds_the_life_of_its_items() {
 }
 
 #[test]
-fn what_is_due_in_many_queues_is_one_revision() {
+fn timers_of_several_queues_in_one_command_share_one_revision() {
     let mut shard = Shard::with_room();
     for name in ["a", "b", "c"] {
         shard.run(on(name, send(&["x"])));

@@ -26,7 +26,7 @@ fn nothing_is_exported_unless_a_collector_is_named() {
 }
 
 #[test]
-fn each_signal_may_go_elsewhere_or_nowhere() {
+fn traces_and_metrics_can_be_redirected_or_disabled_separately() {
     let of = |more: &[(&str, &str)]| {
         let settings = settings(&[&[COLLECTOR], more].concat());
         assert_eq!(ignored(&settings), [""; 0]);
@@ -42,7 +42,7 @@ fn each_signal_may_go_elsewhere_or_nowhere() {
 }
 
 #[test]
-fn a_signal_reads_its_own_variables_first() {
+fn signal_specific_variables_override_general_ones() {
     let said = settings(&[
         COLLECTOR,
         ("EXPORTER_OTLP_HEADERS", "x-key=common"),
@@ -60,7 +60,7 @@ fn a_signal_reads_its_own_variables_first() {
 }
 
 #[test]
-fn variables_say_who_we_are_and_how_much_is_sent() {
+fn variables_set_the_service_identity_and_export_interval() {
     let said = settings(&[
         ("RESOURCE_ATTRIBUTES", "service.name=one,service.instance.id=pod-1,deployment.environment=a%2Cb"),
         ("SERVICE_NAME", "two"),
@@ -72,7 +72,7 @@ fn variables_say_who_we_are_and_how_much_is_sent() {
 }
 
 #[test]
-fn each_standard_sampler_is_known_alone_and_behind_parentbased() {
+fn standard_samplers_parse_with_and_without_the_parentbased_prefix() {
     for (sampler, argument, sampled) in [
         ("always_on", "", 1.0),
         ("always_off", "", 0.0),
@@ -127,7 +127,7 @@ fn a_variable_that_is_not_understood_counts_as_not_set() {
 }
 
 #[test]
-fn the_parts_of_a_list_that_are_understood_count() {
+fn valid_list_elements_are_used_and_invalid_ones_ignored() {
     let said = settings(&[
         COLLECTOR,
         ("RESOURCE_ATTRIBUTES", "zone=north,team,=x"),
@@ -139,7 +139,7 @@ fn the_parts_of_a_list_that_are_understood_count() {
 }
 
 #[test]
-fn an_endpoint_that_cannot_be_used_gets_nothing() {
+fn invalid_endpoint_disables_export_of_that_signal() {
     for endpoint in ["https://vendor:443", "vendor:4317", "vendor"] {
         let said = settings(&[COLLECTOR, ("EXPORTER_OTLP_TRACES_ENDPOINT", endpoint)]);
         assert_eq!((address_of(said.traces.as_ref()), said.metrics.is_some()), (None, true), "{endpoint}");
@@ -152,7 +152,7 @@ fn an_endpoint_that_cannot_be_used_gets_nothing() {
 }
 
 #[test]
-fn nothing_is_said_of_variables_without_an_effect() {
+fn invalid_variables_cause_no_warning_without_a_collector() {
     let others = [
         ("EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
         ("TRACES_EXPORTER", "zipkin"),

@@ -4,7 +4,7 @@ use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
 use super::*;
 
 #[test]
-fn what_is_refused_for_good_is_said_and_not_asked_for_again() {
+fn permanently_rejected_update_is_reported_once_and_not_requested_again() {
     let mut desk = opened(hocuspocus(), false);
     desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
     let pushes = desk.pushes();
@@ -31,7 +31,7 @@ fn picture(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_picture_that_is_too_large_is_named_once_and_what_follows_it_is_saved() {
+fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
     for dialect in [Dialect::YWebsocket, hocuspocus()] {
         let reason = "a picture of 9 MB in `m`; at most 3 MB";
         let named = not_saved(&dialect, reason);
@@ -61,7 +61,7 @@ fn a_picture_that_is_too_large_is_named_once_and_what_follows_it_is_saved() {
 }
 
 #[test]
-fn an_old_document_does_not_flood_its_editor_with_reasons() {
+fn number_of_reported_reasons_per_update_is_limited() {
     // Values in the legacy JSON encoding of Yjs: 10 in each of 30 root types.
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, 1);
@@ -78,7 +78,7 @@ fn an_old_document_does_not_flood_its_editor_with_reasons() {
 }
 
 #[test]
-fn what_earlier_hosts_do_not_take_is_held_by_the_editor_until_they_are_upgraded() {
+fn value_too_large_for_old_hosts_is_deferred_until_the_upgrade() {
     for host_says_so in [true, false] {
         let mut desk = opened(Dialect::YWebsocket, false);
         let max_update_bytes = if host_says_so { 512 << 10 } else { 0 };
@@ -113,7 +113,7 @@ fn what_earlier_hosts_do_not_take_is_held_by_the_editor_until_they_are_upgraded(
 }
 
 #[test]
-fn a_value_that_is_held_is_deleted_to_save_the_rest() {
+fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
     let plain = Dialect::YWebsocket;
     let mut desk = opened(plain.clone(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
@@ -137,7 +137,7 @@ fn a_value_that_is_held_is_deleted_to_save_the_rest() {
 }
 
 #[test]
-fn what_lies_behind_a_hole_is_asked_for_once_others_have_filled_it() {
+fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
     for dialect in [Dialect::YWebsocket, hocuspocus()] {
         let mut desk = opened(dialect.clone(), false);
         desk.hear(Message::SyncStep1(&[0])).live();
@@ -167,7 +167,7 @@ fn what_lies_behind_a_hole_is_asked_for_once_others_have_filled_it() {
 }
 
 #[test]
-fn hocuspocus_is_told_once_that_a_value_waits_for_an_upgrade() {
+fn hocuspocus_editor_is_notified_once_that_a_value_awaits_an_upgrade() {
     let mut desk = opened(hocuspocus(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
     desk.take(ServerFrame {
@@ -184,7 +184,7 @@ fn hocuspocus_is_told_once_that_a_value_waits_for_an_upgrade() {
 }
 
 #[test]
-fn what_was_answered_is_known_though_the_next_host_says_less() {
+fn stale_state_vector_from_a_new_host_does_not_lower_known_clocks() {
     let plain = Dialect::YWebsocket;
     let mut desk = opened(plain.clone(), false);
     desk.synced().hear(Message::Update(&FIRST));
@@ -195,7 +195,7 @@ fn what_was_answered_is_known_though_the_next_host_says_less() {
 
 /// The catch-up update for a lagging editor can be as large as the whole document.
 #[test]
-fn changes_of_more_clients_than_one_update_may_have_are_known_to_be_in_the_room() {
+fn catch_up_update_over_the_client_limit_advances_the_known_clocks() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, CLIENTS);
@@ -215,7 +215,7 @@ fn changes_of_more_clients_than_one_update_may_have_are_known_to_be_in_the_room(
 }
 
 #[test]
-fn a_full_document_is_told_once_and_not_with_every_keystroke() {
+fn document_full_error_is_reported_once_and_not_per_keystroke() {
     let plain = Dialect::YWebsocket;
     let mut desk = opened(plain.clone(), false);
     desk.synced().hear(Message::Update(&FIRST));
@@ -233,7 +233,7 @@ fn a_full_document_is_told_once_and_not_with_every_keystroke() {
 }
 
 #[test]
-fn an_editor_that_deletes_is_asked_again_for_what_was_refused_but_not_for_ever() {
+fn deletion_triggers_a_rate_limited_retry_of_rejected_updates() {
     let [durable, refused] = [true, false].map(|durable| hocuspocus().sync_status(durable).unwrap());
     let (asked, full) = (hocuspocus().sync_step_1(&[0]), || ApiError::document_too_large(10, 11));
     let mut desk = opened(hocuspocus(), false);

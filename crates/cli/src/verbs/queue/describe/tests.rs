@@ -43,7 +43,7 @@ fn queue() -> v1::Queue {
 }
 
 #[test]
-fn sizes_are_a_row_for_each_queue() {
+fn queue_sizes_print_one_row_per_queue() {
     let bare = v1::Queue { name: "rooms/lab/queues/b".into(), ..Default::default() };
     let expected = "\
 NAME                   STATE    SIZE  READY  LEASED  DELAYED  GROUPED  SIZE BYTES
@@ -68,7 +68,7 @@ rooms/lab/queues/b     unknown  0     0      0       0        0        0
 }
 
 #[test]
-fn settings_are_as_they_can_be_typed() {
+fn queue_settings_print_in_flag_syntax() {
     let expected = "\
 name                        rooms/lab/queues/jobs
 created                     2023-11-14T22:13:20Z
@@ -147,7 +147,7 @@ fn response() -> v1::GetQueueStatsResponse {
 }
 
 #[test]
-fn statistics_are_a_paragraph_for_people() {
+fn queue_stats_print_as_text_in_table_output() {
     let expected = "\
 name               rooms/lab/queues/jobs
 state              paused
@@ -183,7 +183,7 @@ worker-2  12      2023-11-14T22:13:27Z
 }
 
 #[test]
-fn statistics_are_an_object_for_programs() {
+fn queue_stats_print_as_an_object_in_json_output() {
     let mut fields = stats_fields(&response());
     let all = fields.as_object_mut().expect("an object");
     // The statistics include all of the queue's own fields, unchanged.
@@ -199,7 +199,7 @@ fn statistics_are_an_object_for_programs() {
 }
 
 #[test]
-fn an_age_is_in_the_units_that_count() {
+fn age_is_formatted_in_its_largest_units() {
     let ages = [(0, "0ms"), (999, "999ms"), (1_999, "1s"), (59_999, "59s"), (60_000, "1m 00s"), (3_599_999, "59m 59s")];
     for (ms, text) in ages {
         assert_eq!(age(ms), text);

@@ -46,7 +46,7 @@ fn delivery() -> v1::Delivery {
 }
 
 #[test]
-fn deliveries_are_rows_for_people() {
+fn deliveries_print_as_rows_in_table_output() {
     let bare = v1::Delivery {
         id: Some(v1::DeliveryId { item: 13, attempt: 1 }),
         body: vec![0xff, 0].into(),
@@ -70,7 +70,7 @@ fn a_body_of_the_largest_size_is_printed_in_full() {
 }
 
 #[test]
-fn a_delivery_is_an_object_for_programs() {
+fn delivery_prints_as_an_object_in_json_output() {
     let expected = r#"[
   {
     "attempt": 2,
@@ -99,7 +99,7 @@ fn a_delivery_is_an_object_for_programs() {
 }
 
 #[test]
-fn a_tail_is_a_line_each() {
+fn tail_prints_one_line_per_delivery() {
     assert_eq!(tail_head(), "DELIVERY    SEND TIME                 SENDER        BODY");
     assert_eq!(tail_line(Output::Table, &delivery()), "12.2        2023-11-14T22:13:20Z      ann           {\"a\": 1}");
     let text = v1::Delivery { body: "a\nb".into(), content_type: String::new(), ..delivery() };
@@ -111,7 +111,7 @@ fn a_tail_is_a_line_each() {
 }
 
 #[test]
-fn a_dead_letter_says_how_it_died() {
+fn dead_letter_json_includes_its_reason_and_failures() {
     let fields = delivery_fields(&v1::Delivery { dead_letter: Some(dead()), ..delivery() });
     let expected = json!({
         "queue": "jobs", "item": 3, "time": "2023-11-14T22:13:22Z", "reason": "rejected", "attempts": 2, "group": "",
@@ -127,7 +127,7 @@ fn a_dead_letter_says_how_it_died() {
 }
 
 #[test]
-fn items_say_how_they_stand() {
+fn peeked_items_show_lease_delay_expiry_and_dead_letter_details() {
     let content = v1::NewItem { body: "hi".into(), priority: 1, group: "g".into(), ..Default::default() };
     let item = |number, state: v1::ItemState| v1::QueueItem {
         item: number,

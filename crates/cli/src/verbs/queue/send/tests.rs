@@ -13,7 +13,7 @@ fn given(line: &str) -> SendArgs {
 }
 
 #[test]
-fn each_item_has_its_body_and_what_all_have_in_common() {
+fn each_item_gets_its_own_body_and_the_shared_options() {
     let items =
         items(given("one --text two --json [3] --priority 7 --ttl 1500ms --group g --header a=b")).expect("items");
     let bodies: Vec<_> = items.iter().map(|item| (&item.body[..], item.content_type.as_str())).collect();
@@ -27,14 +27,14 @@ fn each_item_has_its_body_and_what_all_have_in_common() {
 }
 
 #[test]
-fn a_content_type_that_is_given_is_that_of_all() {
+fn content_type_flag_applies_to_all_items() {
     let items = items(given("one --json {} --content-type text/x --delay 0s")).expect("items");
     assert!(items.iter().all(|item| item.content_type == "text/x"));
     assert!(items.iter().all(|item| item.delay == Some(prost_types::Duration::default())));
 }
 
 #[test]
-fn message_ids_are_as_many_as_items() {
+fn message_id_count_must_match_item_count() {
     let ids = |line: &str| {
         let items = items(given(line))?;
         Result::<Vec<String>>::Ok(items.into_iter().map(|item| item.message_id).collect())
@@ -45,7 +45,7 @@ fn message_ids_are_as_many_as_items() {
 }
 
 #[test]
-fn a_call_holds_no_more_than_it_may() {
+fn items_are_split_into_calls_by_count_and_size() {
     let counts = |sizes: &[usize]| {
         let item = |size: &usize| v1::NewItem { body: vec![7; *size].into(), ..Default::default() };
         calls(sizes.iter().map(item).collect()).iter().map(Vec::len).collect::<Vec<_>>()
@@ -58,7 +58,7 @@ fn a_call_holds_no_more_than_it_may() {
 }
 
 #[test]
-fn positions_pass_over_duplicates() {
+fn printed_positions_skip_duplicates() {
     let text = |count, first_item, duplicates: &[u32]| {
         let response = v1::SendItemsResponse { first_item, revision: 9, duplicates: duplicates.to_vec() };
         print::table(&COLUMNS, &rows(count, &response))

@@ -21,7 +21,7 @@ fn batch(items: std::ops::Range<u64>) -> Vec<v1::Delivery> {
 }
 
 #[tokio::test]
-async fn what_was_printed_is_acknowledged_until_as_many_as_are_wanted_came() {
+async fn tail_acknowledges_printed_items_and_stops_at_max() {
     let mut batches = VecDeque::from([batch(1..3), batch(3..3), batch(3..4), batch(4..5)]);
     let (mut asked, mut acked) = (Vec::new(), Vec::new());
     let next = async |left| {
@@ -37,7 +37,7 @@ async fn what_was_printed_is_acknowledged_until_as_many_as_are_wanted_came() {
 }
 
 #[test]
-fn deliveries_are_taken_out_of_what_a_stream_brings() {
+fn deliveries_are_extracted_from_stream_elements() {
     let [delivery] = &batch(7..8)[..] else { panic!("one") };
     let events =
         [v1::Event { kind: Some(Kind::Delivery(delivery.clone())), ..Default::default() }, v1::Event::default()];
@@ -47,7 +47,7 @@ fn deliveries_are_taken_out_of_what_a_stream_brings() {
 }
 
 #[test]
-fn no_more_are_asked_for_than_are_wanted() {
+fn tail_receive_size_is_capped_by_remaining_count_and_window() {
     let asked = |flags: &str, left| receive_request(&given(flags), left).expect("a request").max_items;
     assert_eq!(
         [asked("", 3), asked("", 65), asked("--window 9", 10), asked("--window 1000", u64::MAX)],

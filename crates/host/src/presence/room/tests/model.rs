@@ -142,7 +142,7 @@ impl Watcher {
 
 proptest! {
     #[test]
-    fn nobody_outstays_a_lease_names_have_one_holder_and_watchers_end_up_right(
+    fn leases_expire_names_stay_unique_and_watchers_converge(
         acts in prop::collection::vec(act(), 1..80),
     ) {
         let mut room = RoomPresence::default();

@@ -40,7 +40,7 @@ fn leases_of_one_consumer_that_expire_together_are_a_shared_loss() {
 }
 
 #[test]
-fn leases_are_lost_together_if_they_end_within_half_a_lease() {
+fn leases_that_expire_within_half_a_lease_count_as_one_crash() {
     for (apart, expected) in [(15_000, vec![]), (15_001, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         received_by_thread(&mut shard);
@@ -56,7 +56,7 @@ fn leases_are_lost_together_if_they_end_within_half_a_lease() {
 }
 
 #[test]
-fn leases_that_were_extended_to_minutes_may_end_further_apart() {
+fn extended_leases_that_expire_25_seconds_apart_count_as_one_crash() {
     let mut shard = sent(attempts(1), 2);
     shard.lease(2);
     shard.run(extend(&[(1, 1)], 600_000));
@@ -71,7 +71,7 @@ fn leases_that_were_extended_to_minutes_may_end_further_apart() {
 }
 
 #[test]
-fn leases_that_were_shortened_to_seconds_must_end_closer() {
+fn shortened_leases_count_as_one_crash_only_within_half_the_new_duration() {
     for (apart, expected) in [(2_500, vec![]), (2_501, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         shard.lease(2);
@@ -89,7 +89,7 @@ fn leases_that_were_shortened_to_seconds_must_end_closer() {
 }
 
 #[test]
-fn short_leases_expire_alone_while_the_consumer_holds_long_ones() {
+fn expired_short_lease_is_no_crash_while_the_consumer_holds_long_leases() {
     let mut shard = sent(attempts(9), 5);
     for item in 1..=5 {
         assert_eq!(received_for(&mut shard, 5_000), [(item, 1)]);
@@ -102,7 +102,7 @@ fn short_leases_expire_alone_while_the_consumer_holds_long_ones() {
 }
 
 #[test]
-fn redelivered_items_with_short_leases_expire_alone_too() {
+fn expired_short_lease_of_a_redelivered_item_is_no_crash() {
     let mut shard = sent(attempts(9), 3);
     shard.lease(3);
     shard.run(nack(&[(1, 1), (2, 1), (3, 1)], None));
@@ -118,7 +118,7 @@ fn redelivered_items_with_short_leases_expire_alone_too() {
 }
 
 #[test]
-fn long_lease_expires_alone_while_the_consumer_holds_short_ones() {
+fn expired_long_lease_counts_as_attempt_while_the_consumer_holds_short_leases() {
     let mut shard = sent(attempts(1), 2);
     assert_eq!(received_for(&mut shard, HOUR_MS), [(1, 1)]);
     shard.wait(HOUR_MS - 1_000);
@@ -196,7 +196,7 @@ fn receive_calls_of_one_consumer_hold_one_suspect_at_a_time() {
 }
 
 #[test]
-fn suspect_is_the_cause_of_a_crash_whatever_other_threads_held() {
+fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
     // An unreported crash is detected 30 seconds later, when item 2 is no longer isolated.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
         let mut shard = lost_by_threads(attempts(1), 2);
