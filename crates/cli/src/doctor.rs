@@ -66,17 +66,18 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let mut findings = vec![loaded(), machine::processor()];
     findings.extend(machine::memory());
     findings.push(machine::open_files());
-    findings.push(port::judge(&config.listen, &port::read(&config.listen, port::is_host(&config.listen, token)).await));
+    findings
+        .push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_host(&config.listen, token)).await));
     let (found, known) = folder::look(config);
     findings.push(found);
     findings.extend(on_disk(&config.data).await);
     let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
-        Bootstrap::Found { hosts } => (addresses(hosts, own), Need::Nobody),
+        Bootstrap::Found { hosts } => (addresses(hosts, own), Need::NoHosts),
         // Only a new host must reach a peer. A host that has already joined is contacted by the others.
-        Bootstrap::Join { through } if known.is_none() => (addresses(through, own), Need::Somebody),
-        Bootstrap::Join { through } => (addresses(through, own), Need::Nobody),
-        Bootstrap::Known => (known.unwrap_or_default(), Need::Nobody),
+        Bootstrap::Join { through } if known.is_none() => (addresses(through, own), Need::AtLeastOneHost),
+        Bootstrap::Join { through } => (addresses(through, own), Need::NoHosts),
+        Bootstrap::Known => (known.unwrap_or_default(), Need::NoHosts),
     };
     findings.extend(peers(&others, token, need).await);
     findings
@@ -84,9 +85,9 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
 
 async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
     let mut findings = vec![loaded(), machine::open_files()];
-    findings.push(port::judge(&config.listen, &port::read(&config.listen, port::is_gateway(&config.listen)).await));
+    findings.push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_gateway(&config.listen)).await));
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    findings.extend(peers(&hosts, &config.token, Need::Somebody).await);
+    findings.extend(peers(&hosts, &config.token, Need::AtLeastOneHost).await);
     findings
 }
 
@@ -105,15 +106,15 @@ async fn on_disk(data: &Path) -> Vec<Finding> {
     // The measurement blocks on several dozen disk syncs.
     let readings = tokio::task::spawn_blocking(move || (disk::space(&folder), disk::median_sync(&folder))).await;
     match readings {
-        Ok((space, sync)) => vec![disk::judge_space(&space), disk::judge_sync(&sync)],
+        Ok((space, sync)) => vec![disk::check_space(&space), disk::check_sync(&sync)],
         Err(error) => vec![Finding::problem("disk", format!("cannot be looked at: {error}"), "report this as a bug")],
     }
 }
 
 async fn peers(addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Finding> {
     let greeted = peers::greet_all(addresses, token).await;
-    let mut findings = peers::judge(&greeted, need);
-    findings.extend(peers::judge_clocks(&greeted));
+    let mut findings = peers::evaluate(&greeted, need);
+    findings.extend(peers::check_clocks(&greeted));
     findings
 }
 

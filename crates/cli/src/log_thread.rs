@@ -16,7 +16,7 @@ use futures::executor::block_on;
 use tracing::error;
 
 /// Maximum number of queued batches that are written before the next sync.
-const MAX_BATCHES_A_SYNC: usize = 8;
+const MAX_BATCHES_PER_SYNC: usize = 8;
 
 /// The thread of one host's log writer.
 pub struct LogThread {
@@ -48,25 +48,25 @@ impl LogThread {
 }
 
 async fn run(mut writer: LogWriter, mut syncer: LogSyncer, instruments: &HostInstruments) -> Result<(), EngineError> {
-    while goes_on(writer.step().await)? {
-        for _ in 1..MAX_BATCHES_A_SYNC {
+    while should_continue(writer.step().await)? {
+        for _ in 1..MAX_BATCHES_PER_SYNC {
             let Some(step) = writer.step().now_or_never() else { break };
-            if !goes_on(step)? {
+            if !should_continue(step)? {
                 break;
             }
         }
         let began = Instant::now();
         if let Some(step) = syncer.step().now_or_never() {
-            goes_on(step)?;
+            should_continue(step)?;
             instruments.sync_duration.record_time(began.elapsed());
         }
     }
     drop(writer);
-    while goes_on(syncer.step().await)? {}
+    while should_continue(syncer.step().await)? {}
     Ok(())
 }
 
-fn goes_on(step: Step) -> Result<bool, EngineError> {
+fn should_continue(step: Step) -> Result<bool, EngineError> {
     match step {
         Step::Done => Ok(true),
         Step::Closed => Ok(false),

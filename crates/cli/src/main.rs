@@ -14,19 +14,19 @@ use conclave_cli::{config, doctor, roles, verbs};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Time that remaining tasks get to finish after the command completes.
-const REST: Duration = Duration::from_secs(1);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let command = Cli::parse().command;
     let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
         let done = runtime.block_on(run(command));
-        runtime.shutdown_timeout(REST);
+        runtime.shutdown_timeout(SHUTDOWN_GRACE);
         done
     });
     match done {
         Ok(()) => ExitCode::SUCCESS,
         // The reader closed the pipe, as `| head` does, which is not a failure.
-        Err(error) if is_unread(&error) => ExitCode::SUCCESS,
+        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{}", verbs::explain(&error));
             ExitCode::FAILURE
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn is_unread(error: &anyhow::Error) -> bool {
+fn is_broken_pipe(error: &anyhow::Error) -> bool {
     error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
 }
 

@@ -41,7 +41,7 @@ impl ClientError {
     }
 
     /// True if the error is transient, so that the stream can be resumed. Permanent rejections return false.
-    pub(crate) fn is_loss(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         match self.reason {
             Some(ErrorReason::Overloaded | ErrorReason::StaleEpoch) => true,
             Some(_) => self.code == Code::Unavailable,
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn permanent_errors_are_not_treated_as_transient() {
-        let lost = |status: Status| ClientError::from(status).is_loss();
+        let lost = |status: Status| ClientError::from(status).is_transient();
         assert!(lost(Status::unavailable("connection reset")));
         assert!(lost(Status::unknown("h2 error")));
         assert!(lost(ApiError::no_leader().into()));

@@ -63,7 +63,7 @@ impl<R: StreamRequest> EventStream<R> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
             // An error without a reason is a connection failure, which is returned immediately.
-            Err(error) if error.reason.is_some() && error.is_loss() => State::Refused(error),
+            Err(error) if error.reason.is_some() && error.is_transient() => State::Refused(error),
             Err(error) => return Err(error),
         };
         Ok(EventStream { client: client.clone(), request, state, cursor: 0, attempts: None })
@@ -128,7 +128,7 @@ impl<R: StreamRequest> EventStream<R> {
     /// Schedules a reconnect after `error`, or ends the stream and returns the error.
     fn lose(&mut self, error: ClientError) -> Option<ClientError> {
         let heard = matches!(self.state, State::Open { heard: true, .. });
-        let Some(attempts) = self.attempts.as_mut().filter(|_| error.is_loss()) else {
+        let Some(attempts) = self.attempts.as_mut().filter(|_| error.is_transient()) else {
             self.state = State::Ended;
             return Some(error);
         };

@@ -40,7 +40,7 @@ impl Attempts {
 
     /// Returns the time of the next attempt, using the longer of the backoff and the delay that the cluster requested.
     pub fn next(&mut self, asked: Option<Duration>) -> Instant {
-        let pause = asked.unwrap_or_default().max(spread(self.wait));
+        let pause = asked.unwrap_or_default().max(with_jitter(self.wait));
         self.wait = (self.wait * 2).min(WAIT.1);
         self.give_up_at.min(Instant::now() + pause)
     }
@@ -48,7 +48,7 @@ impl Attempts {
 
 /// Returns a random duration between 0.5 and 1.5 times `wait`, so that clients that were disconnected together do not
 /// reconnect together.
-fn spread(wait: Duration) -> Duration {
+fn with_jitter(wait: Duration) -> Duration {
     let random = RandomState::new().hash_one(0) % 1_000;
     wait / 2 + wait.mul_f64(random as f64 / 1_000.0)
 }

@@ -231,7 +231,7 @@ impl Drop for Session {
         if let Some(driver) = self.driver.take() {
             driver.abort();
             // Reset the sending half of the stream, which the connection would otherwise keep open.
-            self.shared.break_off();
+            self.shared.abort_stream();
         }
     }
 }
@@ -272,7 +272,7 @@ mod tests {
         let mut frames = shared.begin("rooms/a");
         let hello = futures::StreamExt::next(&mut frames).await;
         assert!(matches!(hello, Some(codec::Sent::Frame(_))));
-        shared.break_off();
+        shared.abort_stream();
         let last = futures::StreamExt::next(&mut frames).await;
         assert!(matches!(last, Some(codec::Sent::Abandoned)));
     }

@@ -27,7 +27,7 @@ fn committed_assets_match_a_build_of_their_source() {
     let home = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("the folder of the package"));
     let packages = match packages(&home.join("web")) {
         Ok(packages) => packages,
-        Err(lack) => return say_skipped("committed_assets_match_a_build_of_their_source", lack),
+        Err(lack) => return report_skipped("committed_assets_match_a_build_of_their_source", lack),
     };
     let made = tempfile::tempdir().unwrap();
     let mut node = Command::new("node");
@@ -50,7 +50,7 @@ fn committed_assets_match_a_build_of_their_source() {
 
 /// Reports a skipped test, bypassing output capture: one line on stderr for people, and one on stdout that the task
 /// runner counts.
-fn say_skipped(test: &str, reason: &str) {
+fn report_skipped(test: &str, reason: &str) {
     // Ignore write errors: a closed terminal should not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason}");

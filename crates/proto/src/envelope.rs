@@ -208,9 +208,9 @@ mod tests {
     }
 
     /// An unknown varint field (number 9), as a later version might send.
-    const LATER: [u8; 2] = [0x48, 0x07];
+    const UNKNOWN_FIELD: [u8; 2] = [0x48, 0x07];
     /// An unknown varint field for `Subscribe`. It uses number 15, because `Subscribe` already has a field 9.
-    const LATER_IN_SUBSCRIPTION: [u8; 2] = [0x78, 0x07];
+    const UNKNOWN_SUBSCRIBE_FIELD: [u8; 2] = [0x78, 0x07];
 
     fn frame_of(body: client_frame::Body) -> v1::ClientFrame {
         v1::ClientFrame { sequence: 5, acknowledged: 4, subscription: 3, body: Some(body) }
@@ -249,10 +249,10 @@ mod tests {
             };
             // Add unknown fields both inside the `Subscribe` and after it.
             let mut inner = subscribe.encode_to_vec();
-            inner.extend_from_slice(&LATER_IN_SUBSCRIPTION);
+            inner.extend_from_slice(&UNKNOWN_SUBSCRIBE_FIELD);
             let mut frame = v1::ClientFrame { sequence: 9, subscription: 3, ..Default::default() }.encode_to_vec();
             prost::encoding::bytes::encode(body::SUBSCRIBE, &inner, &mut frame);
-            frame.extend_from_slice(&LATER);
+            frame.extend_from_slice(&UNKNOWN_FIELD);
             let again = resubscribe(&frame, after_revision).expect("it subscribes");
             let decoded = v1::ClientFrame::decode(&again[..]).expect("a frame");
             if after_revision != 0 {
@@ -264,16 +264,16 @@ mod tests {
                 ..Default::default()
             };
             prop_assert_eq!(decoded, expected);
-            prop_assert!(again.ends_with(&LATER));
+            prop_assert!(again.ends_with(&UNKNOWN_FIELD));
             let inner = ClientEnvelope::peek(&again).expect("a frame").subscribe().expect("it subscribes");
-            prop_assert!(contains(inner, &LATER_IN_SUBSCRIPTION));
+            prop_assert!(contains(inner, &UNKNOWN_SUBSCRIBE_FIELD));
         }
 
         #[test]
         fn with_after_revision_overrides_only_the_revision(first: u64, after_revision: u64) {
             let request = v1::FollowMessagesRequest { parent: "rooms/a".into(), after_revision: first };
             let mut bytes = request.encode_to_vec();
-            bytes.extend_from_slice(&LATER);
+            bytes.extend_from_slice(&UNKNOWN_FIELD);
             let again = with_after_revision(&bytes, after_revision);
             let decoded = v1::FollowMessagesRequest::decode(again.clone()).expect("a request");
             let wanted = if after_revision == 0 { first } else { after_revision };
@@ -346,11 +346,11 @@ mod tests {
         let attach = v1::AttachParticipantRequest { parent: "rooms/a".into(), ..Default::default() };
         let frame = frame_of(client_frame::Body::AttachParticipant(attach));
         let mut bytes = frame.encode_to_vec();
-        bytes.extend_from_slice(&LATER);
+        bytes.extend_from_slice(&UNKNOWN_FIELD);
         let again = without_sequence(&bytes).expect("a frame");
         let decoded = v1::ClientFrame::decode(&again[..]).expect("a frame");
         assert_eq!(decoded, v1::ClientFrame { sequence: 0, ..frame });
-        assert!(again.ends_with(&LATER));
+        assert!(again.ends_with(&UNKNOWN_FIELD));
         assert!(without_sequence(&bytes[..bytes.len() - 1]).is_err());
     }
 

@@ -28,7 +28,7 @@ pub const REQUEST_ID_EXPIRY_MS: u64 = 10 * 60 * 1_000;
 /// Maximum length of a `request_id`.
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
 /// Time for which an acknowledged delivery is remembered, to distinguish a repeated acknowledgement from a stale one.
-pub const ACKED_MEMORY_MS: u64 = 10 * 60 * 1_000;
+pub const ACK_RETENTION_MS: u64 = 10 * 60 * 1_000;
 /// Lease duration of a delivery if the receiver does not specify one.
 pub const DEFAULT_LEASE_MS: u64 = 30_000;
 /// Shortest and longest lease a receiver may ask for.

@@ -13,14 +13,14 @@ const SYNCS: usize = 48;
 const BLOCK: [u8; 4 << 10] = [7; 4 << 10];
 
 /// No real disk syncs this fast: the folder is in memory, or its file system ignores syncs.
-const TOO_QUICK: Duration = Duration::from_micros(5);
+const IMPLAUSIBLY_FAST: Duration = Duration::from_micros(5);
 /// Slower syncs noticeably delay every write to a room.
 const SLOW: Duration = Duration::from_millis(20);
 /// With slower syncs, a busy host can be mistaken for a dead one, because a follower times out after 600 ms.
 const TOO_SLOW: Duration = Duration::from_millis(200);
 
 /// A host exits when its disk is full, and the log alone may take 256 MiB before it is compacted.
-const LEAST_FREE_BYTES: u64 = GIB;
+const MIN_FREE_BYTES: u64 = GIB;
 const GOOD_FREE_BYTES: u64 = 10 * GIB;
 
 /// Returns the folder if it exists, or else its nearest existing ancestor.
@@ -48,7 +48,7 @@ pub fn space(folder: &Path) -> io::Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-pub fn judge_sync(median: &io::Result<Duration>) -> Finding {
+pub fn check_sync(median: &io::Result<Duration>) -> Finding {
     let median = match median {
         Ok(median) => *median,
         Err(error) => {
@@ -57,7 +57,7 @@ pub fn judge_sync(median: &io::Result<Duration>) -> Finding {
         }
     };
     let found = format!("takes {:.2} ms (median of {SYNCS})", median.as_secs_f64() * 1_000.0);
-    if median < TOO_QUICK {
+    if median < IMPLAUSIBLY_FAST {
         let found = "takes no time: the data folder is in memory, or its disk does not sync";
         return Finding::warning("disk sync", found, "put it on a disk, or what was acknowledged goes with the power");
     }
@@ -70,7 +70,7 @@ pub fn judge_sync(median: &io::Result<Duration>) -> Finding {
     Finding::ok("disk sync", found)
 }
 
-pub fn judge_space(free_bytes: &io::Result<u64>) -> Finding {
+pub fn check_space(free_bytes: &io::Result<u64>) -> Finding {
     let free_bytes = match free_bytes {
         Ok(bytes) => *bytes,
         Err(error) => {
@@ -83,8 +83,8 @@ pub fn judge_space(free_bytes: &io::Result<u64>) -> Finding {
     };
     let found = format!("{:.1} GiB are free", free_bytes as f64 / GIB as f64);
     match free_bytes {
-        ..LEAST_FREE_BYTES => Finding::problem("disk space", found, "make room: a host whose disk is full ends"),
-        LEAST_FREE_BYTES..GOOD_FREE_BYTES => Finding::warning("disk space", found, "make room, or watch it closely"),
+        ..MIN_FREE_BYTES => Finding::problem("disk space", found, "make room: a host whose disk is full ends"),
+        MIN_FREE_BYTES..GOOD_FREE_BYTES => Finding::warning("disk space", found, "make room, or watch it closely"),
         _ => Finding::ok("disk space", found),
     }
 }
@@ -96,17 +96,17 @@ mod tests {
 
     #[test]
     fn slow_or_implausibly_fast_sync_is_reported() {
-        let judged = |micros| judge_sync(&Ok(Duration::from_micros(micros))).verdict;
-        let verdicts = [1, 40, 2_000, 50_000, 400_000].map(judged);
+        let verdict_for = |micros| check_sync(&Ok(Duration::from_micros(micros))).verdict;
+        let verdicts = [1, 40, 2_000, 50_000, 400_000].map(verdict_for);
         let (ok, warning) = (Verdict::Ok, Verdict::Warning);
         assert_eq!(verdicts, [warning, ok, ok, warning, Verdict::Problem]);
         let denied = io::Error::from(io::ErrorKind::PermissionDenied);
-        assert_eq!(judge_sync(&Err(denied)).verdict, Verdict::Problem);
+        assert_eq!(check_sync(&Err(denied)).verdict, Verdict::Problem);
     }
 
     #[test]
     fn nearly_full_disk_is_reported() {
-        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| judge_space(&Ok(free)).verdict);
+        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| check_space(&Ok(free)).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
     }
 

@@ -12,7 +12,7 @@ use super::finding::Finding;
 use crate::config::{Address, Bootstrap, HostConfig};
 
 /// Entries allowed in an unused data folder: they can exist before the first start or after an interrupted one.
-const NOBODYS: [&str; 2] = ["lost+found", "conclave-identity.new"];
+const IGNORED_ENTRIES: [&str; 2] = ["lost+found", "conclave-identity.new"];
 
 /// Checks the data folder. If a host has used the folder before, also returns the other founding hosts of its cluster.
 pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
@@ -68,7 +68,7 @@ fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
 fn check_free(path: &Path) -> Result<(), FolderError> {
     let Ok(entries) = fs::read_dir(path) else { return Ok(()) };
     let mut names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-    match names.find(|name| !NOBODYS.contains(&name.as_str())) {
+    match names.find(|name| !IGNORED_ENTRIES.contains(&name.as_str())) {
         Some(found) => Err(FolderError::Foreign { path: path.to_owned(), found }),
         None => Ok(()),
     }

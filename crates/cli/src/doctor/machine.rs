@@ -9,12 +9,12 @@ use super::finding::Finding;
 const MIB: u64 = 1 << 20;
 
 /// The store takes up to 300 MiB; the rest is for replicas, documents and streams.
-const LEAST_MEMORY_BYTES: u64 = 512 * MIB;
+const MIN_MEMORY_BYTES: u64 = 512 * MIB;
 /// The defaults are sized for a 1 GiB machine, minus the memory that the operating system uses.
 const GOOD_MEMORY_BYTES: u64 = 900 * MIB;
 
 /// A lower limit is exhausted by a host with a few hundred SST files or a gateway with a few hundred clients.
-const LEAST_OPEN_FILES: u64 = 1_024;
+const MIN_OPEN_FILES: u64 = 1_024;
 /// Enough for tens of thousands of clients, and for a store of several terabytes.
 const GOOD_OPEN_FILES: u64 = 65_536;
 
@@ -27,7 +27,7 @@ struct Memory {
 
 /// Checks that the CPU has the instructions that the store is compiled for.
 pub fn processor() -> Finding {
-    judge_processor(&missing_instructions())
+    check_processor(&missing_instructions())
 }
 
 /// Checks the memory size; returns `None` if the system does not report it.
@@ -36,11 +36,11 @@ pub fn memory() -> Option<Finding> {
     // Memory limit files of cgroup v2 and v1.
     let paths = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     let container = paths.iter().find_map(|path| fs::read_to_string(path).ok());
-    Some(judge_memory(read_memory(&system, container.as_deref())?))
+    Some(check_memory(read_memory(&system, container.as_deref())?))
 }
 
 pub fn open_files() -> Finding {
-    judge_open_files(getrlimit(Resource::Nofile).current)
+    check_open_files(getrlimit(Resource::Nofile).current)
 }
 
 #[cfg(target_arch = "x86_64")]
@@ -54,7 +54,7 @@ fn missing_instructions() -> Vec<&'static str> {
     Vec::new()
 }
 
-fn judge_processor(missing: &[&str]) -> Finding {
+fn check_processor(missing: &[&str]) -> Finding {
     if missing.is_empty() {
         return Finding::ok("processor", "has all instructions that the store needs");
     }
@@ -73,14 +73,14 @@ fn read_memory(system: &str, container: Option<&str>) -> Option<Memory> {
     Some(Memory { total_bytes: total.min(limit), available_bytes: available.min(limit) })
 }
 
-fn judge_memory(memory: Memory) -> Finding {
+fn check_memory(memory: Memory) -> Finding {
     let [total, available] = [memory.total_bytes, memory.available_bytes].map(|bytes| bytes / MIB);
     let found = format!("{total} MiB, {available} MiB of them available");
     let larger = "give a host 1 GiB or more";
     match memory.total_bytes {
-        ..LEAST_MEMORY_BYTES => Finding::problem("memory", found, larger),
-        LEAST_MEMORY_BYTES..GOOD_MEMORY_BYTES => Finding::warning("memory", found, larger),
-        _ if memory.available_bytes < LEAST_MEMORY_BYTES => {
+        ..MIN_MEMORY_BYTES => Finding::problem("memory", found, larger),
+        MIN_MEMORY_BYTES..GOOD_MEMORY_BYTES => Finding::warning("memory", found, larger),
+        _ if memory.available_bytes < MIN_MEMORY_BYTES => {
             Finding::warning("memory", found, "end what else runs here, or give the host a machine of its own")
         }
         _ => Finding::ok("memory", found),
@@ -88,13 +88,13 @@ fn judge_memory(memory: Memory) -> Finding {
 }
 
 /// Checks the open-file limit; `None` means unlimited.
-fn judge_open_files(limit: Option<u64>) -> Finding {
+fn check_open_files(limit: Option<u64>) -> Finding {
     let Some(limit) = limit else { return Finding::ok("open files", "as many as the process likes") };
     let found = format!("{limit} at most; each client and each table of the store takes one");
     let remedy = format!("allow {GOOD_OPEN_FILES} (`ulimit -n`, or LimitNOFILE of the service)");
     match limit {
-        ..LEAST_OPEN_FILES => Finding::problem("open files", found, remedy),
-        LEAST_OPEN_FILES..GOOD_OPEN_FILES => Finding::warning("open files", found, remedy),
+        ..MIN_OPEN_FILES => Finding::problem("open files", found, remedy),
+        MIN_OPEN_FILES..GOOD_OPEN_FILES => Finding::warning("open files", found, remedy),
         _ => Finding::ok("open files", format!("{limit} at most")),
     }
 }
@@ -106,8 +106,8 @@ mod tests {
 
     #[test]
     fn missing_cpu_instructions_are_reported_by_name() {
-        assert_eq!(judge_processor(&[]).verdict, Verdict::Ok);
-        let found = judge_processor(&["SSE4.2", "PCLMULQDQ"]);
+        assert_eq!(check_processor(&[]).verdict, Verdict::Ok);
+        let found = check_processor(&["SSE4.2", "PCLMULQDQ"]);
         assert_eq!(found.verdict, Verdict::Problem);
         assert!(found.found.contains("SSE4.2 and PCLMULQDQ"), "{found:?}");
     }
@@ -121,24 +121,24 @@ mod tests {
         let small = Memory { total_bytes: 256 * MIB, available_bytes: 256 * MIB };
         assert_eq!(read_memory(system, Some("268435456\n")), Some(small));
         assert_eq!(read_memory("MemTotal: a lot", None), None);
-        assert_eq!(judge_memory(small).verdict, Verdict::Problem);
-        assert_eq!(judge_memory(whole).verdict, Verdict::Ok);
+        assert_eq!(check_memory(small).verdict, Verdict::Problem);
+        assert_eq!(check_memory(whole).verdict, Verdict::Ok);
     }
 
     #[test]
     fn low_total_or_available_memory_gives_a_warning() {
-        let judged = |total, available| {
-            judge_memory(Memory { total_bytes: total * MIB, available_bytes: available * MIB }).verdict
+        let verdict_for = |total, available| {
+            check_memory(Memory { total_bytes: total * MIB, available_bytes: available * MIB }).verdict
         };
-        assert_eq!(judged(768, 700), Verdict::Warning);
-        assert_eq!(judged(4_096, 100), Verdict::Warning);
-        assert_eq!(judged(1_024, 900), Verdict::Ok);
+        assert_eq!(verdict_for(768, 700), Verdict::Warning);
+        assert_eq!(verdict_for(4_096, 100), Verdict::Warning);
+        assert_eq!(verdict_for(1_024, 900), Verdict::Ok);
     }
 
     #[test]
     fn low_open_file_limit_is_reported_with_the_recommended_value() {
-        let verdicts = [Some(256), Some(1_024), Some(65_536), None].map(|limit| judge_open_files(limit).verdict);
+        let verdicts = [Some(256), Some(1_024), Some(65_536), None].map(|limit| check_open_files(limit).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok, Verdict::Ok]);
-        assert!(judge_open_files(Some(1_024)).remedy.is_some_and(|remedy| remedy.contains("65536")));
+        assert!(check_open_files(Some(1_024)).remedy.is_some_and(|remedy| remedy.contains("65536")));
     }
 }

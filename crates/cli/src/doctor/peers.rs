@@ -32,11 +32,11 @@ const UNSTEADY_MS: i64 = 200;
 pub struct Peer {
     pub address: String,
     /// Milliseconds by which the host's clock is ahead of the local clock, or the reason the probe failed.
-    pub ahead_ms: Result<i64, Silence>,
+    pub ahead_ms: Result<i64, ProbeError>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Silence {
+pub enum ProbeError {
     Unreachable(String),
     /// The address belongs to a program that is not a host.
     NoHost,
@@ -49,8 +49,8 @@ pub enum Silence {
 /// Number of hosts that must be reachable for this node to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
-    Nobody,
-    Somebody,
+    NoHosts,
+    AtLeastOneHost,
 }
 
 pub async fn greet_all(addresses: &[String], token: &ClusterToken) -> Vec<Peer> {
@@ -62,14 +62,14 @@ pub async fn greet_all(addresses: &[String], token: &ClusterToken) -> Vec<Peer> 
 }
 
 /// Performs the handshake and returns the milliseconds by which the host's clock is ahead of the local clock.
-pub async fn greet(address: &str, token: &ClusterToken) -> Result<i64, Silence> {
-    let late = |_| Silence::Unreachable(format!("no answer in {ANSWER_WITHIN:?}"));
+pub async fn greet(address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
+    let late = |_| ProbeError::Unreachable(format!("no answer in {ANSWER_WITHIN:?}"));
     timeout(ANSWER_WITHIN, exchange(address, token)).await.map_err(late)?
 }
 
-async fn exchange(address: &str, token: &ClusterToken) -> Result<i64, Silence> {
+async fn exchange(address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
     let unreachable =
-        |error: tonic::transport::Error| Silence::Unreachable(format!("{:#}", anyhow::Error::from(error)));
+        |error: tonic::transport::Error| ProbeError::Unreachable(format!("{:#}", anyhow::Error::from(error)));
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(unreachable)?;
     let channel = endpoint.connect().await.map_err(unreachable)?;
     let asked = Instant::now();
@@ -77,17 +77,17 @@ async fn exchange(address: &str, token: &ClusterToken) -> Result<i64, Silence> {
     let answers = PeerServiceClient::new(channel).mux(stream::iter([greeting])).await.map_err(silence)?;
     let first = answers.into_inner().message().await.map_err(silence)?;
     let clock = first.and_then(|message| message.clock);
-    let clock = clock.ok_or_else(|| Silence::Refused("it did not tell its clock".to_owned()))?;
+    let clock = clock.ok_or_else(|| ProbeError::Refused("it did not tell its clock".to_owned()))?;
     // Assume that the host read its clock halfway through the round trip.
     let then = SystemTime::now() - asked.elapsed() / 2;
     let own_ms = then.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     Ok(clock.wall_ms as i64 - own_ms as i64)
 }
 
-fn hello(token: &ClusterToken) -> Result<PeerHello, Silence> {
+fn hello(token: &ClusterToken) -> Result<PeerHello, ProbeError> {
     // Use a random node id, which belongs to no member of the cluster.
     let mut node = [0; 16];
-    getrandom::fill(&mut node).map_err(|error| Silence::Unreachable(format!("no random bytes: {error}")))?;
+    getrandom::fill(&mut node).map_err(|error| ProbeError::Unreachable(format!("no random bytes: {error}")))?;
     Ok(PeerHello {
         protocol_version: PROTOCOL_VERSION,
         cluster_proof: Bytes::copy_from_slice(&token.peer_proof()),
@@ -97,35 +97,35 @@ fn hello(token: &ClusterToken) -> Result<PeerHello, Silence> {
     })
 }
 
-fn silence(status: Status) -> Silence {
+fn silence(status: Status) -> ProbeError {
     match status.code() {
-        Code::Unauthenticated => Silence::Token,
-        Code::Unimplemented => Silence::NoHost,
-        Code::FailedPrecondition | Code::InvalidArgument => Silence::Refused(status.message().to_owned()),
-        _ => Silence::Unreachable(status.message().to_owned()),
+        Code::Unauthenticated => ProbeError::Token,
+        Code::Unimplemented => ProbeError::NoHost,
+        Code::FailedPrecondition | Code::InvalidArgument => ProbeError::Refused(status.message().to_owned()),
+        _ => ProbeError::Unreachable(status.message().to_owned()),
     }
 }
 
 /// Returns one finding per host.
-pub fn judge(peers: &[Peer], need: Need) -> Vec<Finding> {
-    let is_lost = need == Need::Somebody && peers.iter().all(|peer| peer.ahead_ms.is_err());
+pub fn evaluate(peers: &[Peer], need: Need) -> Vec<Finding> {
+    let is_lost = need == Need::AtLeastOneHost && peers.iter().all(|peer| peer.ahead_ms.is_err());
     let finding = |peer: &Peer| {
         let address = &peer.address;
         match &peer.ahead_ms {
             Ok(_) => Finding::ok("host", format!("{address} answers, with peer protocol {PROTOCOL_VERSION}")),
-            Err(Silence::NoHost) => {
+            Err(ProbeError::NoHost) => {
                 let found = format!("{address} is no host, but a gateway or another program");
                 Finding::problem("host", found, "name the addresses that hosts advertise")
             }
-            Err(Silence::Token) => {
+            Err(ProbeError::Token) => {
                 let found = format!("{address} has another cluster token");
                 Finding::problem("host", found, "give every node of the cluster the same")
             }
-            Err(Silence::Refused(reason)) => {
+            Err(ProbeError::Refused(reason)) => {
                 let remedy = "name hosts of one cluster, and run versions that go together";
                 Finding::problem("host", format!("{address} refuses this node: {reason}"), remedy)
             }
-            Err(Silence::Unreachable(reason)) => {
+            Err(ProbeError::Unreachable(reason)) => {
                 let found = format!("{address} does not answer: {reason}");
                 match is_lost {
                     true => {
@@ -140,20 +140,20 @@ pub fn judge(peers: &[Peer], need: Need) -> Vec<Finding> {
 }
 
 /// Checks the clock offsets; returns `None` if no host reported its clock.
-pub fn judge_clocks(peers: &[Peer]) -> Option<Finding> {
+pub fn check_clocks(peers: &[Peer]) -> Option<Finding> {
     let heard = peers.iter().filter_map(|peer| Some((peer, *peer.ahead_ms.as_ref().ok()?)));
     let heard: Vec<(&Peer, i64)> = heard.collect();
-    let middle = middle(heard.iter().map(|(_, ahead_ms)| *ahead_ms))?;
+    let median = median(heard.iter().map(|(_, ahead_ms)| *ahead_ms))?;
     let remedy = "keep the clocks of all machines in step (chrony, systemd-timesyncd)";
-    if middle.abs() > UNSTEADY_MS {
-        let found = format!("this machine's clock is {} the hosts'", apart(-middle));
-        return Some(match middle.abs() > FAR_MS {
+    if median.abs() > UNSTEADY_MS {
+        let found = format!("this machine's clock is {} the hosts'", apart(-median));
+        return Some(match median.abs() > FAR_MS {
             true => Finding::problem("clock", found, remedy),
             false => Finding::warning("clock", found, remedy),
         });
     }
-    let (furthest, ahead_ms) = heard.iter().max_by_key(|(_, ahead_ms)| (ahead_ms - middle).abs())?;
-    if (ahead_ms - middle).abs() > UNSTEADY_MS {
+    let (furthest, ahead_ms) = heard.iter().max_by_key(|(_, ahead_ms)| (ahead_ms - median).abs())?;
+    if (ahead_ms - median).abs() > UNSTEADY_MS {
         let found = format!("the clock of {} is {} this machine's", furthest.address, apart(*ahead_ms));
         return Some(Finding::warning("clock", found, remedy));
     }
@@ -162,7 +162,7 @@ pub fn judge_clocks(peers: &[Peer]) -> Option<Finding> {
 
 /// Returns the median clock offset, counting the local clock as 0 and breaking ties towards it. `None` if there are no
 /// other clocks.
-fn middle(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
+fn median(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
     let mut readings: Vec<i64> = ahead_ms.chain([0]).collect();
     readings.sort_unstable();
     let (lower, upper) = (readings[(readings.len() - 1) / 2], readings[readings.len() / 2]);
@@ -180,58 +180,58 @@ mod tests {
     use super::super::finding::Verdict;
     use super::*;
 
-    fn peers(said: &[Result<i64, Silence>]) -> Vec<Peer> {
-        let peer = |(index, said): (usize, &Result<i64, Silence>)| Peer {
+    fn peers(said: &[Result<i64, ProbeError>]) -> Vec<Peer> {
+        let peer = |(index, said): (usize, &Result<i64, ProbeError>)| Peer {
             address: format!("host-{index}:7100"),
             ahead_ms: said.clone(),
         };
         said.iter().enumerate().map(peer).collect()
     }
 
-    fn away() -> Result<i64, Silence> {
-        Err(Silence::Unreachable("connection refused".to_owned()))
+    fn away() -> Result<i64, ProbeError> {
+        Err(ProbeError::Unreachable("connection refused".to_owned()))
     }
 
-    fn verdicts(said: &[Result<i64, Silence>], need: Need) -> Vec<Verdict> {
-        judge(&peers(said), need).iter().map(|finding| finding.verdict).collect()
+    fn verdicts(said: &[Result<i64, ProbeError>], need: Need) -> Vec<Verdict> {
+        evaluate(&peers(said), need).iter().map(|finding| finding.verdict).collect()
     }
 
     #[test]
     fn unreachable_hosts_are_a_problem_only_if_one_is_needed_and_none_answers() {
-        assert_eq!(verdicts(&[Ok(0), away()], Need::Somebody), [Verdict::Ok, Verdict::Warning]);
-        assert_eq!(verdicts(&[away(), away()], Need::Nobody), [Verdict::Warning; 2]);
-        assert_eq!(verdicts(&[away(), away()], Need::Somebody), [Verdict::Problem; 2]);
+        assert_eq!(verdicts(&[Ok(0), away()], Need::AtLeastOneHost), [Verdict::Ok, Verdict::Warning]);
+        assert_eq!(verdicts(&[away(), away()], Need::NoHosts), [Verdict::Warning; 2]);
+        assert_eq!(verdicts(&[away(), away()], Need::AtLeastOneHost), [Verdict::Problem; 2]);
     }
 
     #[test]
     fn peer_with_wrong_token_version_or_role_is_a_problem() {
-        let version = Silence::Refused("peer protocol versions differ: 2 here, 1 there".to_owned());
-        let said = [Err(version), Err(Silence::Token), Err(Silence::NoHost)];
-        assert_eq!(verdicts(&said, Need::Nobody), [Verdict::Problem; 3]);
-        assert!(judge(&peers(&said), Need::Nobody)[0].found.contains("versions differ"));
+        let version = ProbeError::Refused("peer protocol versions differ: 2 here, 1 there".to_owned());
+        let said = [Err(version), Err(ProbeError::Token), Err(ProbeError::NoHost)];
+        assert_eq!(verdicts(&said, Need::NoHosts), [Verdict::Problem; 3]);
+        assert!(evaluate(&peers(&said), Need::NoHosts)[0].found.contains("versions differ"));
     }
 
     #[test]
     fn clock_far_from_the_median_is_reported() {
-        let judged = |said: &[i64]| {
+        let verdict_for = |said: &[i64]| {
             let said: Vec<_> = said.iter().map(|ahead_ms| Ok(*ahead_ms)).collect();
-            judge_clocks(&peers(&said)).map(|finding| (finding.verdict, finding.found))
+            check_clocks(&peers(&said)).map(|finding| (finding.verdict, finding.found))
         };
-        let (verdict, found) = judged(&[5_200, 5_201, 5_199]).expect("a finding");
+        let (verdict, found) = verdict_for(&[5_200, 5_201, 5_199]).expect("a finding");
         assert_eq!((verdict, found.as_str()), (Verdict::Problem, "this machine's clock is 5.2 s behind the hosts'"));
-        let (verdict, found) = judged(&[-400, -410]).expect("a finding");
+        let (verdict, found) = verdict_for(&[-400, -410]).expect("a finding");
         assert_eq!((verdict, found.as_str()), (Verdict::Warning, "this machine's clock is 0.4 s ahead of the hosts'"));
-        let (verdict, found) = judged(&[3, 7_200_000, -2]).expect("a finding");
+        let (verdict, found) = verdict_for(&[3, 7_200_000, -2]).expect("a finding");
         assert_eq!(verdict, Verdict::Warning);
         assert_eq!(found, "the clock of host-1:7100 is 7200.0 s ahead of this machine's");
-        assert_eq!(judged(&[3, -2]).map(|(verdict, _)| verdict), Some(Verdict::Ok));
-        assert_eq!(judged(&[]), None);
+        assert_eq!(verdict_for(&[3, -2]).map(|(verdict, _)| verdict), Some(Verdict::Ok));
+        assert_eq!(verdict_for(&[]), None);
     }
 
     #[tokio::test]
     async fn closed_port_is_reported_as_unreachable() {
         let token = "the token of the tests".parse().expect("a token");
         let greeted = greet_all(&["127.0.0.1:1".to_owned()], &token).await;
-        assert!(matches!(&greeted[0].ahead_ms, Err(Silence::Unreachable(_))), "{greeted:?}");
+        assert!(matches!(&greeted[0].ahead_ms, Err(ProbeError::Unreachable(_))), "{greeted:?}");
     }
 }

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::finding::Finding;
-use super::peers::{ANSWER_WITHIN, Silence, greet};
+use super::peers::{ANSWER_WITHIN, ProbeError, greet};
 use crate::config::Address;
 
 /// State of the configured listen address.
@@ -35,7 +35,7 @@ pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port
 
 /// True if a host of any cluster answers at the address.
 pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
-    matches!(greet(&reachable(listen), token).await, Ok(_) | Err(Silence::Token | Silence::Refused(_)))
+    matches!(greet(&reachable(listen), token).await, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_)))
 }
 
 /// True if a gateway answers at the address, detected by the Conclave error reason that it returns for an invalid
@@ -57,7 +57,7 @@ fn reachable(listen: &Address) -> String {
     }
 }
 
-pub fn judge(listen: &Address, port: &Port) -> Finding {
+pub fn evaluate(listen: &Address, port: &Port) -> Finding {
     match port {
         Port::Free => Finding::ok("port", format!("{listen} is free")),
         Port::Ours => Finding::ok("port", format!("{listen} is taken by this role, which runs already")),
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn port_in_use_is_a_problem_only_if_another_program_holds_it() {
         let listen = Address::loopback(7100);
-        let verdicts = [Port::Free, Port::Ours, Port::Foreign].map(|port| judge(&listen, &port).verdict);
+        let verdicts = [Port::Free, Port::Ours, Port::Foreign].map(|port| evaluate(&listen, &port).verdict);
         assert_eq!(verdicts, [Verdict::Ok, Verdict::Ok, Verdict::Problem]);
     }
 }

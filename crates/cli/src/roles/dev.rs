@@ -23,14 +23,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::host::RunningHost;
-use super::{bind, gateway, host, start_telemetry, store, told_to_stop};
+use super::{bind, gateway, host, shutdown_signal, start_telemetry, store};
 use crate::config::{ClusterConfig, DevConfig, DevData, LogBounds, RaftTimings};
 use crate::verbs::operator::mint_for;
 use crate::verbs::print;
 
 const PLAN: &str = "dev.json";
 /// Timeout for the first election and the creation of the cluster table.
-const BORN_WITHIN: Duration = Duration::from_secs(30);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Room that the web page creates and opens. It differs from the room that the printed example commands create.
 const PAGE_ROOM: &str = "lobby";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -89,7 +89,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
         // The parent process may have closed stdout; keep serving other clients.
         warn!(%error, "the greeting could not be printed");
     }
-    told_to_stop().await?;
+    shutdown_signal().await?;
     stop.cancel();
     serving.await??;
     if let Some(telemetry) = Arc::into_inner(telemetry) {
@@ -157,7 +157,7 @@ async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
     let mut listeners = Vec::new();
     let mut addresses = Vec::new();
     for _ in 0..hosts {
-        let listener = bind_lasting().await?;
+        let listener = bind_non_ephemeral_port().await?;
         addresses.push(listener.local_addr()?.to_string());
         listeners.push(listener);
     }
@@ -171,7 +171,7 @@ async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
 
 async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
     let mut table = host.table();
-    let born = tokio::time::timeout(BORN_WITHIN, table.wait_for(Option::is_some)).await;
+    let born = tokio::time::timeout(BOOTSTRAP_TIMEOUT, table.wait_for(Option::is_some)).await;
     let table = born.context("the cluster was not born in time: look at the log with --log info")??.clone();
     let table = table.context("the table went away")?;
     let participant: ParticipantName = "dev".parse()?;
@@ -234,7 +234,7 @@ fn path_to_self() -> String {
 }
 
 /// Binds a port below the system's ephemeral range, so that the port is still free at the next start.
-async fn bind_lasting() -> Result<TcpListener> {
+async fn bind_non_ephemeral_port() -> Result<TcpListener> {
     const PORTS: std::ops::Range<u16> = 17_000..32_000;
     const ATTEMPTS: usize = 100;
     for _ in 0..ATTEMPTS {

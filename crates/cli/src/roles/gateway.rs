@@ -9,7 +9,7 @@ use conclave_network::Incoming;
 use conclave_telemetry::Source;
 use tokio_util::sync::CancellationToken;
 
-use super::{bind, start_telemetry, told_to_stop};
+use super::{bind, shutdown_signal, start_telemetry};
 use crate::config::{Address, GatewayConfig};
 use crate::system_clock::SystemClock;
 
@@ -29,7 +29,7 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     let export = |figures| telemetry.export(identity, figures);
     let serving = serve(hosts, config.token, options, listener, export, stop.clone());
     let stopping = async {
-        let told = told_to_stop().await;
+        let told = shutdown_signal().await;
         stop.cancel();
         told
     };

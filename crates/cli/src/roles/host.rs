@@ -14,7 +14,7 @@ use conclave_telemetry::instruments::HostInstruments;
 use tokio::net::TcpListener;
 use tracing::info;
 
-use super::{bind, start_telemetry, store, told_to_stop};
+use super::{bind, shutdown_signal, start_telemetry, store};
 use crate::config::{Address, Bootstrap, ClusterConfig, HostConfig, LogBounds};
 use crate::log_thread::LogThread;
 use crate::system_clock::SystemClock;
@@ -27,7 +27,7 @@ pub async fn run(config: HostConfig) -> Result<()> {
          features; `conclave dev --ephemeral` runs with this build too"
     );
     let (telemetry, identity) = start_telemetry("conclave-host", &config.log, config.log_format)?;
-    let mut told = pin!(told_to_stop());
+    let mut told = pin!(shutdown_signal());
     let listener = bind(&config.listen).await?;
     let advertise = match &config.advertise {
         Some(advertise) => advertise.to_string(),
@@ -72,7 +72,7 @@ fn open_folder(path: &Path, token: &ClusterToken, bootstrap: &Bootstrap, adverti
 }
 
 /// Time that the log writer gets to exit after the host has stopped.
-const LOG_ENDS_WITHIN: Duration = Duration::from_secs(10);
+const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A host and the thread that its log is written on.
 pub(super) struct RunningHost {
@@ -86,7 +86,7 @@ impl RunningHost {
         self.host.stop().await;
         let log_thread = self.log_thread;
         let joined = tokio::task::spawn_blocking(move || log_thread.join());
-        tokio::time::timeout(LOG_ENDS_WITHIN, joined).await.context("something still uses the store")??;
+        tokio::time::timeout(LOG_THREAD_EXIT_TIMEOUT, joined).await.context("something still uses the store")??;
         Ok(())
     }
 }
@@ -101,7 +101,7 @@ pub(super) async fn start(
     folder: DataFolder,
     listener: TcpListener,
 ) -> Result<RunningHost> {
-    store::closed_elsewhere(&folder).await?;
+    store::wait_until_unlocked(&folder).await?;
     let engine = store::open(&folder)?;
     let instruments: Arc<HostInstruments> = Arc::default();
     let options = HostOptions {

@@ -13,6 +13,6 @@ pub fn open(_folder: &DataFolder) -> Result<MemoryEngine> {
 }
 
 /// Returns immediately, because no other process can have an in-memory store open.
-pub async fn closed_elsewhere(_folder: &DataFolder) -> Result<()> {
+pub async fn wait_until_unlocked(_folder: &DataFolder) -> Result<()> {
     Ok(())
 }

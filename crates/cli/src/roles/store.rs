@@ -32,18 +32,18 @@ enum Opened {
 }
 
 /// Longest wait for another process to close the store: the host that this one replaces may still be stopping.
-const CLOSED_WITHIN: Duration = Duration::from_secs(15);
+const STORE_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until no other process has the store open. Until then its files may change and would look damaged.
-pub async fn closed_elsewhere(folder: &DataFolder) -> Result<()> {
+pub async fn wait_until_unlocked(folder: &DataFolder) -> Result<()> {
     let store = folder.store_path();
     let lock = store.join("LOCK");
     let is_in_use = || is_locked(&lock).with_context(|| format!("the store in {} cannot be opened", store.display()));
     if is_in_use()? {
         info!(store = %store.display(), "waiting until another process has closed the store");
     }
-    let deadline = Instant::now() + CLOSED_WITHIN;
+    let deadline = Instant::now() + STORE_LOCK_TIMEOUT;
     while is_in_use()? {
         ensure!(Instant::now() < deadline, "{} is in use by another process; stop it", store.display());
         sleep(LOCK_PAUSE).await;
@@ -100,7 +100,7 @@ fn open_present(folder: &DataFolder) -> Result<Opened> {
     if folder.store_begun() && !RocksEngine::exists(&store)? {
         return Ok(Opened::Damaged(format!("{} holds no database, and it did", store.display())));
     }
-    match RocksEngine::open(&store, RocksOptions::default(), end_when_damaged(folder.verdict())) {
+    match RocksEngine::open(&store, RocksOptions::default(), abort_on_damage(folder.verdict())) {
         Ok(engine) => {
             folder.begin_store()?;
             Ok(Opened::Whole(Box::new(engine)))
@@ -111,7 +111,7 @@ fn open_present(folder: &DataFolder) -> Result<Opened> {
 }
 
 /// Returns a handler that records the damage and aborts the process, so that no thread serves more data from the store.
-fn end_when_damaged(verdict: StoreVerdict) -> Arc<Damage> {
+fn abort_on_damage(verdict: StoreVerdict) -> Arc<Damage> {
     Damage::new(move |reason| {
         match verdict.condemn(reason) {
             Ok(()) => error!(reason, "the store is damaged and condemned: the process stops"),
@@ -180,7 +180,7 @@ mod tests {
         let folder = folder(root.path());
         let store = folder.store_path();
         fs::create_dir_all(store.join("LOCK")).expect("a folder in place of the file");
-        let refused = closed_elsewhere(&folder).await.expect_err("no file").to_string();
+        let refused = wait_until_unlocked(&folder).await.expect_err("no file").to_string();
         assert!(refused.contains(&store.display().to_string()), "{refused}");
     }
 

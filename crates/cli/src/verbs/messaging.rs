@@ -12,7 +12,7 @@ use super::events::{self, RECONNECT_FOR};
 use super::payload::{self, Content};
 use super::{participants, print, rooms};
 use crate::flags::{EndArgs, FollowArgs, MessageArgs, MessagingCommand, Output};
-use crate::roles::told_to_stop;
+use crate::roles::shutdown_signal;
 
 pub async fn run(client: &Client, output: Output, command: MessagingCommand) -> Result<()> {
     match command {
@@ -74,7 +74,7 @@ async fn listen(
     let end = EndArgs { limit, until_live: false };
     let printed = tokio::select! {
         printed = events::print_all(output, &end, async || messages.next().await) => printed,
-        stop = told_to_stop() => stop,
+        stop = shutdown_signal() => stop,
         lost = session.detached() => Err(lost.into()),
     };
     drop(messages);

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::events::{self, RECONNECT_FOR};
 use super::{print, rooms};
 use crate::flags::{AttachArgs, Output, ParticipantsCommand};
-use crate::roles::told_to_stop;
+use crate::roles::shutdown_signal;
 
 pub async fn run(client: &Client, output: Output, command: ParticipantsCommand) -> Result<()> {
     match command {
@@ -52,7 +52,7 @@ async fn run_attach(client: &Client, output: Output, attach: AttachArgs) -> Resu
     let attached = session.attach_participant(request).await?;
     print_participants(output, &[attached.participant.context("the answer has no participant")?])?;
     let held = tokio::select! {
-        stop = told_to_stop() => stop,
+        stop = shutdown_signal() => stop,
         lost = session.detached() => Err(lost.into()),
     };
     session.close().await;

@@ -16,10 +16,10 @@ const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metada
 const SHARD_COLUMNS: [&str; 8] = ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind"];
 /// Maximum lag, in log entries, at which a replica counts as caught up. Some lag is normal, because hosts respond at
 /// different times while writes continue.
-const CAUGHT_UP_WITHIN: u64 = 1_000;
+const MAX_CAUGHT_UP_LAG: u64 = 1_000;
 
 /// A host from the cluster table and its reported status.
-struct Asked {
+struct HostReport {
     address: String,
     status: Result<GetHostStatusResponse, String>,
 }
@@ -31,7 +31,7 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     let hosts = MetaClient::new(arguments.operator.token()?);
     let asked = join_all(table.nodes.values().map(|node| async {
         let status = hosts.host_status(&node.address).await.map_err(|error| error.to_string());
-        Asked { address: node.address.clone(), status }
+        HostReport { address: node.address.clone(), status }
     }));
     let asked = asked.await;
     client.shutdown().await;
@@ -44,7 +44,7 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     }
 }
 
-fn host(asked: &Asked) -> Vec<Value> {
+fn host(asked: &HostReport) -> Vec<Value> {
     let status = match &asked.status {
         Ok(status) => status,
         Err(reason) => {
@@ -66,14 +66,14 @@ fn host(asked: &Asked) -> Vec<Value> {
         json!(status.store),
         json!(status.shards.len()),
         json!(leading),
-        json!(metadata_part(status.metadata.as_ref())),
+        json!(metadata_role(status.metadata.as_ref())),
         json!(stopped.len()),
         json!(state),
     ]
 }
 
 /// Returns a host's role in the metadata group.
-fn metadata_part(replica: Option<&ShardStatus>) -> Option<&'static str> {
+fn metadata_role(replica: Option<&ShardStatus>) -> Option<&'static str> {
     let replica = replica?;
     Some(match (replica.stopped_reason.is_some(), replica.leading) {
         (true, _) => "stopped",
@@ -83,7 +83,7 @@ fn metadata_part(replica: Option<&ShardStatus>) -> Option<&'static str> {
     })
 }
 
-fn shard(table: &ClusterTable, id: ShardId, asked: &[Asked]) -> Vec<Value> {
+fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> {
     let replicas: Vec<(&str, &ShardStatus)> = asked
         .iter()
         .filter_map(|asked| {
@@ -127,7 +127,7 @@ fn behind<'a>(
             let applied = replica.applied_index.unwrap_or_default();
             replica.stopped_reason.is_none()
                 && reference.voters.contains(&id.0)
-                && applied + CAUGHT_UP_WITHIN >= reference.applied_index.unwrap_or_default()
+                && applied + MAX_CAUGHT_UP_LAG >= reference.applied_index.unwrap_or_default()
         })
     };
     members.iter().filter(|(id, address)| !has_caught_up(*id, address)).map(|(_, address)| *address).collect()
@@ -148,12 +148,12 @@ mod tests {
         let shards = vec![replica(0, true, None), replica(5, false, Some("it broke"))];
         let metadata = Some(ShardStatus { replica_id: 7, voters: vec![1, 2], ..ShardStatus::default() });
         let status = GetHostStatusResponse { shards, store: 2, metadata, ..GetHostStatusResponse::default() };
-        let well = host(&Asked { address: "a:1".into(), status: Ok(status) });
+        let well = host(&HostReport { address: "a:1".into(), status: Ok(status) });
         assert_eq!(
             well,
             [json!("a:1"), json!(2), json!(2), json!(1), json!("learns"), json!(1), json!("shard 5: it broke")]
         );
-        let silent = host(&Asked { address: "b:1".into(), status: Err("refused".into()) });
+        let silent = host(&HostReport { address: "b:1".into(), status: Err("refused".into()) });
         assert_eq!(silent.len(), HOST_COLUMNS.len());
         assert_eq!(silent[6], json!("no answer: refused"));
     }
@@ -169,7 +169,7 @@ mod tests {
         let leader = ShardStatus { leading: true, ..replica(1, 90_000) };
         let members = [(ReplicaId(1), "a:1"), (ReplicaId(2), "b:1"), (ReplicaId(3), "c:1")];
         let hosts_behind = |members: &[(ReplicaId, &'static str)], third: &ShardStatus| {
-            let second = replica(2, 90_000 - CAUGHT_UP_WITHIN);
+            let second = replica(2, 90_000 - MAX_CAUGHT_UP_LAG);
             behind(members, &[("a:1", &leader), ("b:1", &second), ("c:1", third)], Some(&leader))
         };
         assert!(hosts_behind(&members, &replica(3, 90_000)).is_empty());

@@ -62,7 +62,7 @@ pub async fn run(
             break ClientError::closed();
         }
         let try_at = match ended {
-            Ended::Failed(error) if !error.is_loss() || attempts.are_over() => break error,
+            Ended::Failed(error) if !error.is_transient() || attempts.are_over() => break error,
             Ended::Failed(error) => {
                 tracing::debug!(%error, "session lost its stream");
                 attempts.next(error.retry_after)
@@ -86,7 +86,7 @@ async fn attach(shared: &Arc<Shared>, client: &Client, room: &str) -> Result<Str
     grpc.ready().await.map_err(|error| ClientError::from(Status::unavailable(error.to_string())))?;
     let response = grpc.streaming(client.request(frames), CONNECT, FrameCodec).await?;
     let mut stream = response.into_inner();
-    let first = stream.message().await.map_err(|status| taking_token(shared, status))?;
+    let first = stream.message().await.map_err(|status| keep_token_from_status(shared, status))?;
     match first.and_then(|frame| frame.body) {
         Some(Response::Welcome(welcome)) => shared.welcome(number, welcome),
         Some(_) => return Err(Status::internal("the first frame is not Welcome").into()),
@@ -96,23 +96,23 @@ async fn attach(shared: &Arc<Shared>, client: &Client, room: &str) -> Result<Str
 }
 
 /// Keepalive state: the ping timer and the time of the last incoming frame.
-struct Pulse {
+struct Keepalive {
     every: Duration,
     ticks: Interval,
     heard: Instant,
 }
 
-impl Pulse {
+impl Keepalive {
     fn new(every: Duration) -> Self {
         let mut ticks = tokio::time::interval_at(Instant::now() + every, every);
         // After a pause, send one ping instead of one for every missed tick.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Pulse { every, ticks, heard: Instant::now() }
+        Keepalive { every, ticks, heard: Instant::now() }
     }
 
     fn set(&mut self, every: Duration) {
         if every != self.every {
-            *self = Pulse::new(every);
+            *self = Keepalive::new(every);
         }
     }
 }
@@ -120,7 +120,7 @@ impl Pulse {
 /// Reads replies and events until the stream ends.
 async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     let mut announced = None;
-    let mut pulse = Pulse::new(shared.pulse());
+    let mut pulse = Keepalive::new(shared.pulse());
     loop {
         let frame = tokio::select! {
             // Check the timer first, so that a busy stream cannot starve the pings.
@@ -137,16 +137,16 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
         pulse.heard = Instant::now();
         match frame {
             Ok(Some(frame)) => match take(shared, frame) {
-                Taken::Event => {}
-                Taken::Answer => pulse.set(shared.pulse()),
-                Taken::Farewell(pause) => announced = Some(pause),
-                Taken::Overflow(overflow) => wait_for_reader(shared, overflow, &mut pulse).await,
+                Handled::Event => {}
+                Handled::Answer => pulse.set(shared.pulse()),
+                Handled::Farewell(pause) => announced = Some(pause),
+                Handled::Overflow(overflow) => wait_for_reader(shared, overflow, &mut pulse).await,
             },
             Ok(None) => return announced.map_or(Ended::Closed, Ended::Announced),
             Err(status) => {
-                let error = taking_token(shared, status);
+                let error = keep_token_from_status(shared, status);
                 return match announced {
-                    Some(pause) if error.is_loss() => Ended::Announced(pause),
+                    Some(pause) if error.is_transient() => Ended::Announced(pause),
                     _ => Ended::Failed(error),
                 };
             }
@@ -156,7 +156,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
 
 /// Pauses reading until a full subscription has room, its reader is dropped, or the session is closing. Pings continue
 /// meanwhile, because a slow client is still alive.
-async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Pulse) {
+async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
     let taken = overflow.reader.send(overflow.told);
     let closing = shared.until_closing();
     tokio::pin!(taken, closing);
@@ -173,7 +173,7 @@ async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Pulse)
 }
 
 /// Result of handling one incoming frame.
-enum Taken {
+enum Handled {
     Event,
     Answer,
     /// The stream is about to end; reconnect after this delay.
@@ -181,43 +181,43 @@ enum Taken {
     Overflow(Overflow),
 }
 
-fn take(shared: &Shared, frame: ServerFrame) -> Taken {
-    let Some(body) = frame.body else { return Taken::Event };
+fn take(shared: &Shared, frame: ServerFrame) -> Handled {
+    let Some(body) = frame.body else { return Handled::Event };
     let kind = match body {
         Response::EventBatch(batch) => UpdateKind::Events(batch),
         Response::Gap(gap) => UpdateKind::Gap(gap),
         Response::Live(live) => UpdateKind::Live(live),
         Response::GoAway(farewell) => {
             let after = farewell.reconnect_after.and_then(|after| Duration::try_from(after).ok());
-            return Taken::Farewell(after.unwrap_or_default());
+            return Handled::Farewell(after.unwrap_or_default());
         }
         Response::Welcome(welcome) => {
             shared.keep_token(welcome.resume_token);
-            return Taken::Answer;
+            return Handled::Answer;
         }
         Response::Status(status) if frame.reply_to > 0 => {
             shared.answer(frame.reply_to, Err(status.into()));
-            return Taken::Answer;
+            return Handled::Answer;
         }
         Response::Status(status) if frame.subscription > 0 => {
-            return shared.hand(frame.subscription, Err(status.into())).map_or(Taken::Event, Taken::Overflow);
+            return shared.hand(frame.subscription, Err(status.into())).map_or(Handled::Event, Handled::Overflow);
         }
         Response::Status(status) => {
             shared.lose_participant(status.into());
-            return Taken::Answer;
+            return Handled::Answer;
         }
         response => {
             if frame.reply_to > 0 {
                 shared.answer(frame.reply_to, Ok(response));
             }
-            return Taken::Answer;
+            return Handled::Answer;
         }
     };
     let update = Update { revision: frame.revision, kind };
-    shared.hand(frame.subscription, Ok(update)).map_or(Taken::Event, Taken::Overflow)
+    shared.hand(frame.subscription, Ok(update)).map_or(Handled::Event, Handled::Overflow)
 }
 
-fn taking_token(shared: &Shared, status: Status) -> ClientError {
+fn keep_token_from_status(shared: &Shared, status: Status) -> ClientError {
     let token = status.metadata().get_bin(RESUME_TOKEN_TRAILER);
     if let Some(token) = token.and_then(|token| token.to_bytes().ok()) {
         shared.keep_token(token);

@@ -9,7 +9,7 @@ use conclave_proto::v1::{AttachParticipantResponse, ErrorReason};
 use crate::ClientError;
 
 /// Number of pings per lease period, so that two may be lost.
-const SIGNS_PER_LEASE: u32 = 3;
+const PINGS_PER_LEASE: u32 = 3;
 
 #[derive(Debug, Default)]
 pub struct Presence {
@@ -83,7 +83,7 @@ impl Presence {
 
     /// Returns the ping interval that keeps the participant's lease alive.
     pub fn pulse(&self) -> Option<Duration> {
-        Some(self.attached.as_ref()?.lease? / SIGNS_PER_LEASE)
+        Some(self.attached.as_ref()?.lease? / PINGS_PER_LEASE)
     }
 }
 

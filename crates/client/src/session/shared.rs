@@ -24,7 +24,7 @@ use tokio::sync::{Notify, mpsc};
 
 use super::codec::Sent;
 use super::presence::{Change, Presence};
-use super::subscription::{Overflow, Subscriptions, Told};
+use super::subscription::{Overflow, Subscriptions, UpdateResult};
 use super::window::{FrameClass, Outgoing, Window, WindowLimits};
 use super::{ReplySender, refuse};
 use crate::ClientError;
@@ -66,7 +66,7 @@ struct State {
     ping: Option<Outgoing>,
     /// Queue of frames that expect no reply. It holds about one frame per subscription and participant, plus one to end
     /// each.
-    asides: VecDeque<Bytes>,
+    control_frames: VecDeque<Bytes>,
     /// Number of the stream that may send frames; older streams are obsolete. `None` while disconnected.
     stream: Option<u64>,
     streams: u64,
@@ -88,7 +88,7 @@ impl Shared {
             subscriptions: Subscriptions::default(),
             presence: Presence::default(),
             ping: None,
-            asides: VecDeque::new(),
+            control_frames: VecDeque::new(),
             stream: None,
             streams: 0,
             resumes: 0,
@@ -123,7 +123,7 @@ impl Shared {
         self.until(|state| state.over.is_some() || state.window.has_room()).await;
     }
 
-    pub fn add_subscription(&self, request: Subscribe) -> Result<(u64, mpsc::Receiver<Told>), ClientError> {
+    pub fn add_subscription(&self, request: Subscribe) -> Result<(u64, mpsc::Receiver<UpdateResult>), ClientError> {
         self.state.lock().subscriptions.add(request)
     }
 
@@ -137,7 +137,7 @@ impl Shared {
         let mut state = self.state.lock();
         // Before Welcome, no Unsubscribe is needed: the new stream will not resubscribe.
         if let Some(frame) = state.subscriptions.abandon(number).filter(|_| state.stream.is_some()) {
-            state.asides.push_back(frame);
+            state.control_frames.push_back(frame);
             wake(state);
         }
     }
@@ -146,7 +146,7 @@ impl Shared {
         let mut state = self.state.lock();
         // Before Welcome, no Credit frame is needed: the credit is sent with the resubscription.
         if let Some(frame) = state.subscriptions.credit(number, events).filter(|_| state.stream.is_some()) {
-            state.asides.push_back(frame);
+            state.control_frames.push_back(frame);
             wake(state);
         }
     }
@@ -205,14 +205,14 @@ impl Shared {
         state.streams += 1;
         state.stream = None;
         state.ping = None;
-        state.asides.clear();
+        state.control_frames.clear();
         state.window.restart();
         let outdated = state.encoder.take();
         let hello = Hello {
             room: room.to_owned(),
             resume_token: state.resume_token.clone(),
             sent_sequence: state.window.highest_sent(),
-            unanswered: state.window.is_owed(),
+            unanswered: state.window.has_unanswered_durable(),
         };
         let hello = bare(0, encoded(Request::Hello(hello)));
         let number = state.streams;
@@ -234,7 +234,7 @@ impl Shared {
         state.stream = Some(number);
         // Reattach the participant first, because a subscription to ephemeral messages depends on it.
         let renewals = state.presence.renewal().into_iter().chain(state.subscriptions.renewals());
-        state.asides = renewals.collect();
+        state.control_frames = renewals.collect();
         wake(state);
     }
 
@@ -254,7 +254,7 @@ impl Shared {
                     None
                 }
             };
-            state.asides.extend(aside);
+            state.control_frames.extend(aside);
             waiting.reply
         });
         // A reply may open the window, or be the last that a closing session waits for.
@@ -266,7 +266,7 @@ impl Shared {
     }
 
     /// Passes an update to a subscription's reader, or returns it if the reader's buffer is full.
-    pub fn hand(&self, subscription: u64, told: Told) -> Option<Overflow> {
+    pub fn hand(&self, subscription: u64, told: UpdateResult) -> Option<Overflow> {
         self.state.lock().subscriptions.hand(subscription, told)
     }
 
@@ -285,7 +285,7 @@ impl Shared {
     pub fn ping(&self) {
         let mut state = self.state.lock();
         let acknowledged = state.window.acknowledged();
-        state.window.untold();
+        state.window.take_unsent_ack();
         state.ping.get_or_insert_with(|| bare(acknowledged, encoded(Request::Ping(Ping {}))));
         wake(state);
     }
@@ -300,7 +300,7 @@ impl Shared {
     }
 
     /// Ends the session and resets its stream. A clean end of the stream would detach the participant immediately.
-    pub fn break_off(&self) {
+    pub fn abort_stream(&self) {
         self.state.lock().streams += 1;
         self.finish(ClientError::closed());
     }
@@ -362,7 +362,7 @@ impl State {
         if let Some(ping) = self.ping.take() {
             return Some(ping);
         }
-        match self.asides.pop_front() {
+        match self.control_frames.pop_front() {
             Some(aside) => Some(bare(0, aside)),
             None => self.window.next(),
         }
@@ -389,7 +389,7 @@ impl Stream for FrameStream {
             }
             if state.closing && state.window.is_idle() {
                 // Send the final acknowledgement, then end the stream.
-                let acknowledged = state.window.untold();
+                let acknowledged = state.window.take_unsent_ack();
                 return Poll::Ready(acknowledged.map(|acknowledged| Sent::Frame(bare(acknowledged, Bytes::new()))));
             }
         }

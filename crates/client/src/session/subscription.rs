@@ -27,7 +27,7 @@ use crate::{ClientError, Update};
 const BUFFERED_UPDATES: usize = 64;
 
 /// An update for a subscription, or the error that ends it.
-pub type Told = Result<Update, ClientError>;
+pub type UpdateResult = Result<Update, ClientError>;
 
 /// A subscription of a session. Dropping it unsubscribes.
 ///
@@ -36,18 +36,18 @@ pub type Told = Result<Update, ClientError>;
 pub struct Subscription {
     shared: Arc<Shared>,
     number: u64,
-    updates: mpsc::Receiver<Told>,
+    updates: mpsc::Receiver<UpdateResult>,
     cursor: u64,
     ended: bool,
 }
 
 impl Subscription {
-    pub(super) fn new(shared: Arc<Shared>, number: u64, updates: mpsc::Receiver<Told>) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, number: u64, updates: mpsc::Receiver<UpdateResult>) -> Self {
         Subscription { shared, number, updates, cursor: 0, ended: false }
     }
 
     /// Returns the next update, or `None` after the session was closed or an error was returned. Cancel-safe.
-    pub async fn next(&mut self) -> Option<Told> {
+    pub async fn next(&mut self) -> Option<UpdateResult> {
         if self.ended {
             return None;
         }
@@ -93,7 +93,7 @@ struct Record {
     /// The highest revision received by this subscription.
     cursor: u64,
     state: State,
-    reader: mpsc::Sender<Told>,
+    reader: mpsc::Sender<UpdateResult>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,13 +109,13 @@ enum State {
 /// An update that does not fit into its subscription's buffer yet.
 #[derive(Debug)]
 pub struct Overflow {
-    pub reader: mpsc::Sender<Told>,
-    pub told: Told,
+    pub reader: mpsc::Sender<UpdateResult>,
+    pub told: UpdateResult,
 }
 
 impl Subscriptions {
     /// Registers a subscription. Returns its number and the receiver of its updates.
-    pub fn add(&mut self, request: Subscribe) -> Result<(u64, mpsc::Receiver<Told>), ClientError> {
+    pub fn add(&mut self, request: Subscribe) -> Result<(u64, mpsc::Receiver<UpdateResult>), ClientError> {
         if self.live.len() >= MAX_SUBSCRIPTIONS {
             let message = format!("a session has at most {MAX_SUBSCRIPTIONS} subscriptions");
             return Err(ClientError::new(Code::ResourceExhausted, Some(ErrorReason::SubscriptionLimit), message));
@@ -166,7 +166,7 @@ impl Subscriptions {
     }
 
     /// Passes an update to its reader, or returns it if the buffer is full. An error also removes the subscription.
-    pub fn hand(&mut self, number: u64, told: Told) -> Option<Overflow> {
+    pub fn hand(&mut self, number: u64, told: UpdateResult) -> Option<Overflow> {
         let record = self.live.get_mut(&number)?;
         match &told {
             Ok(update) => record.cursor = record.cursor.max(update.revision),
@@ -192,7 +192,7 @@ impl Subscriptions {
     }
 }
 
-fn overflow(reader: &mpsc::Sender<Told>, told: Told) -> Option<Overflow> {
+fn overflow(reader: &mpsc::Sender<UpdateResult>, told: UpdateResult) -> Option<Overflow> {
     match reader.try_send(told) {
         Err(TrySendError::Full(told)) => Some(Overflow { reader: reader.clone(), told }),
         // A dropped reader unsubscribes by itself, so a closed channel needs no handling.
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
     use crate::UpdateKind;
 
-    fn update(revision: u64) -> Told {
+    fn update(revision: u64) -> UpdateResult {
         Ok(Update { revision, kind: UpdateKind::Live(Live::default()) })
     }
 

@@ -180,12 +180,12 @@ impl<R> Window<R> {
     }
 
     /// True if a durable frame was sent and has no reply yet.
-    pub fn is_owed(&self) -> bool {
+    pub fn has_unanswered_durable(&self) -> bool {
         self.durable.iter().any(|frame| frame.reply.is_some() && frame.sequence <= self.highest_sent)
     }
 
     /// Returns `acknowledged` and marks it as sent, or `None` if it has not advanced since it was last sent.
-    pub fn untold(&mut self) -> Option<u64> {
+    pub fn take_unsent_ack(&mut self) -> Option<u64> {
         (self.acknowledged > self.told).then(|| {
             self.told = self.acknowledged;
             self.acknowledged
@@ -265,8 +265,8 @@ mod tests {
         assert_eq!(window.acknowledged(), 0);
         window.answer(1);
         assert_eq!(window.acknowledged(), 4, "a receive that waits holds nothing up");
-        assert_eq!(window.untold(), Some(4));
-        assert_eq!(window.untold(), None);
+        assert_eq!(window.take_unsent_ack(), Some(4));
+        assert_eq!(window.take_unsent_ack(), None);
         assert_eq!(window.answer(3), Some(3));
     }
 
@@ -289,7 +289,7 @@ mod tests {
         let mut window = window(2);
         fill(&mut window, &[Durable; 5]);
         assert_eq!(sent(&mut window), [1, 2]);
-        assert!(window.is_owed());
+        assert!(window.has_unanswered_durable());
         window.answer(2);
         window.restart();
         assert_eq!(sent(&mut window), [1], "the reply of 2 is not acknowledged yet, so it fills the window");

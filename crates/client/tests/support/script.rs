@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::in_time;
 
 /// Number of frames or elements that the test can send before the client reads them.
-const SAID_AHEAD: usize = 16;
+const SEND_BUFFER: usize = 16;
 /// Number of streams that clients can open before the test accepts them.
 const STREAMS: usize = 4;
 
@@ -154,7 +154,7 @@ impl SessionService for Service {
         &self,
         request: Request<Streaming<ClientFrame>>,
     ) -> Result<Response<BoxStream<ServerFrame>>, Status> {
-        let (replies, said) = mpsc::channel(SAID_AHEAD);
+        let (replies, said) = mpsc::channel(SEND_BUFFER);
         let attachment = Attachment { frames: request.into_inner(), replies };
         self.sessions.send(attachment).await.map_err(|_| Status::unavailable("the test is over"))?;
         Ok(Response::new(Box::pin(ReceiverStream::new(said))))
@@ -167,7 +167,7 @@ impl MessagingService for Service {
         &self,
         request: Request<v1::FollowMessagesRequest>,
     ) -> Result<Response<BoxStream<v1::FollowMessagesResponse>>, Status> {
-        let (elements, said) = mpsc::channel(SAID_AHEAD);
+        let (elements, said) = mpsc::channel(SEND_BUFFER);
         let follow = Follow { request: request.into_inner(), elements };
         self.follows.send(follow).await.map_err(|_| Status::unavailable("the test is over"))?;
         Ok(Response::new(Box::pin(ReceiverStream::new(said))))

@@ -25,16 +25,16 @@ pub fn page(package: &Package) -> String {
     }
     for service in &package.services {
         page += &format!("\n## {}\n\n{}\n", service.name, service.comment);
-        service.calls.iter().for_each(|call| page += &told_call(call));
+        service.calls.iter().for_each(|call| page += &render_call(call));
     }
     page += "\n## Messages and enums\n\nSorted by name. Numbers are protobuf field numbers or enum values.\n";
     for (name, declared) in &package.types {
-        page += &told_type(name, declared);
+        page += &render_type(name, declared);
     }
     page
 }
 
-fn told_call(call: &Call) -> String {
+fn render_call(call: &Call) -> String {
     let streamed = |is_stream: bool, name: &str| match is_stream {
         true => format!("a stream of {}", link(name)),
         false => link(name),
@@ -60,28 +60,28 @@ fn rules(call: &Call) -> String {
     format!("{}: {}.", link("MethodRules"), rules.join(", "))
 }
 
-fn told_type(name: &str, declared: &Declared) -> String {
+fn render_type(name: &str, declared: &Declared) -> String {
     let mut text = format!("\n### {name}\n\n{}\n", declared.comment);
     match &declared.shape {
         Shape::Message(fields) if fields.is_empty() => {}
         Shape::Message(fields) => {
             text += &format!("\n{}", head(["field", "type", "number", "description"]));
-            text.extend(fields.iter().map(told_field));
+            text.extend(fields.iter().map(render_field));
         }
         Shape::Enum(values) => {
             text += &format!("\n{}", head(["value", "number", "description"]));
-            text.extend(values.iter().map(told_value));
+            text.extend(values.iter().map(render_value));
         }
     }
     text
 }
 
-fn told_field(field: &Field) -> String {
+fn render_field(field: &Field) -> String {
     let holds = match &field.holds {
-        Holds::One(kind) => told_kind(kind),
-        Holds::Optional(kind) => format!("optional {}", told_kind(kind)),
-        Holds::Many(kind) => format!("repeated {}", told_kind(kind)),
-        Holds::Map(key, value) => format!("map of {} to {}", told_kind(key), told_kind(value)),
+        Holds::One(kind) => render_kind(kind),
+        Holds::Optional(kind) => format!("optional {}", render_kind(kind)),
+        Holds::Many(kind) => format!("repeated {}", render_kind(kind)),
+        Holds::Map(key, value) => format!("map of {} to {}", render_kind(key), render_kind(value)),
     };
     let holds = match &field.one_of {
         Some(one_of) => format!("{holds}, one of `{one_of}`"),
@@ -90,11 +90,11 @@ fn told_field(field: &Field) -> String {
     row([&format!("`{}`", field.name), &holds, &field.number.to_string(), &field.comment])
 }
 
-fn told_value(value: &Value) -> String {
+fn render_value(value: &Value) -> String {
     row([&format!("`{}`", value.name), &value.number.to_string(), &value.comment])
 }
 
-fn told_kind(kind: &Kind) -> String {
+fn render_kind(kind: &Kind) -> String {
     match kind {
         Kind::Scalar(name) => (*name).to_owned(),
         Kind::Own(name) => link(name),

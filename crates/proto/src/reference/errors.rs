@@ -31,7 +31,7 @@ A lost connection carries no such hint, so let a policy retry writes only if the
 ";
 
 /// The parts of an error reason's comment.
-struct Told {
+struct ReasonComment {
     meaning: String,
     code: String,
     metadata: String,
@@ -41,20 +41,21 @@ struct Told {
 pub fn page(reasons: &[(ErrorReason, String)]) -> String {
     let mut page = INTRODUCTION.to_owned() + &head(["reason", "code", "meaning", "retry", "remedy", "metadata"]);
     for (reason, comment) in reasons.iter().filter(|(reason, _)| *reason != ErrorReason::Unspecified) {
-        let told = Told::read(comment).unwrap_or_else(|| panic!("the comment of {reason:?} names no code: {comment}"));
+        let parts = ReasonComment::read(comment)
+            .unwrap_or_else(|| panic!("the comment of {reason:?} names no code: {comment}"));
         let name = reason.as_str_name().trim_start_matches("ERROR_REASON_");
-        let advice = if told.advice.is_empty() { remedy(*reason) } else { told.advice.as_str() };
+        let advice = if parts.advice.is_empty() { remedy(*reason) } else { parts.advice.as_str() };
         assert!(!advice.is_empty(), "nobody says what to do about {reason:?}");
-        let keys = told.metadata.split(", ").filter(|key| !key.is_empty()).map(|key| format!("`{key}`"));
+        let keys = parts.metadata.split(", ").filter(|key| !key.is_empty()).map(|key| format!("`{key}`"));
         let metadata = keys.collect::<Vec<_>>().join(", ");
-        page += &row([&format!("`{name}`"), &told.code, &told.meaning, repeat(*reason), advice, &metadata]);
+        page += &row([&format!("`{name}`"), &parts.code, &parts.meaning, repeat(*reason), advice, &metadata]);
     }
     page
 }
 
-impl Told {
+impl ReasonComment {
     /// Parses a reason's comment; `None` if no sentence begins with a status code.
-    fn read(comment: &str) -> Option<Told> {
+    fn read(comment: &str) -> Option<ReasonComment> {
         let text = comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentences: Vec<&str> = text.trim_end_matches('.').split(". ").collect();
         let at = sentences.iter().position(|sentence| begins_with_code(sentence))?;
@@ -63,7 +64,7 @@ impl Told {
             [] => String::new(),
             some => some.join(". ") + ".",
         };
-        Some(Told {
+        Some(ReasonComment {
             meaning: whole(&sentences[..at]),
             code: code.to_owned(),
             metadata: metadata.to_owned(),
@@ -146,22 +147,22 @@ fn remedy(reason: ErrorReason) -> &'static str {
 
 #[test]
 fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
-    let told = |comment: &str| {
-        let told = Told::read(comment).expect("a code");
-        [told.meaning, told.code, told.metadata, told.advice]
+    let parts = |comment: &str| {
+        let parts = ReasonComment::read(comment).expect("a code");
+        [parts.meaning, parts.code, parts.metadata, parts.advice]
     };
     assert_eq!(
-        told("It is beyond. Really.\n OUT_OF_RANGE; metadata: after, revision. Begin again. Without it."),
+        parts("It is beyond. Really.\n OUT_OF_RANGE; metadata: after, revision. Begin again. Without it."),
         ["It is beyond. Really.", "OUT_OF_RANGE", "after, revision", "Begin again. Without it."]
     );
-    assert_eq!(told("A bug. INTERNAL."), ["A bug.", "INTERNAL", "", ""]);
-    assert!(Told::read("It has no code.").is_none());
+    assert_eq!(parts("A bug. INTERNAL."), ["A bug.", "INTERNAL", "", ""]);
+    assert!(ReasonComment::read("It has no code.").is_none());
 }
 
 #[test]
 fn no_reason_has_a_remedy_in_both_its_comment_and_this_file() {
     for (reason, comment) in crate::descriptor::documented_reasons() {
-        let advised = Told::read(&comment).is_some_and(|told| !told.advice.is_empty());
+        let advised = ReasonComment::read(&comment).is_some_and(|parts| !parts.advice.is_empty());
         assert!(!advised || remedy(reason).is_empty(), "{reason:?} has two remedies");
     }
 }

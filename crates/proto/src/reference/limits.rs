@@ -30,13 +30,13 @@ struct Limit {
     by: &'static str,
     beyond: String,
     /// Path of the API field that reports the limit, starting with a message name; empty if there is none.
-    told: &'static str,
+    reported_in: &'static str,
 }
 
 /// Creates a limit that hosts enforce by returning TOO_LARGE.
 fn limit(what: &'static str, constants: &'static str, range: String) -> Limit {
     let beyond = reason(ErrorReason::TooLarge);
-    Limit { what, constants, default: String::new(), range, by: "host", beyond, told: "" }
+    Limit { what, constants, default: String::new(), range, by: "host", beyond, reported_in: "" }
 }
 
 impl Limit {
@@ -57,8 +57,8 @@ impl Limit {
         Limit { beyond: happens.to_owned(), ..self }
     }
 
-    fn told(self, told: &'static str) -> Limit {
-        Limit { told, ..self }
+    fn reported_in(self, reported_in: &'static str) -> Limit {
+        Limit { reported_in, ..self }
     }
 }
 
@@ -68,8 +68,9 @@ pub fn page() -> String {
         page += &format!("\n## {title}\n\n");
         page += &head(["limit", "default", "range", "enforced by", "when exceeded", "reported in"]);
         for limit in limits {
-            let told = if limit.told.is_empty() { String::new() } else { format!("`{}`", limit.told) };
-            page += &row([limit.what, &limit.default, &limit.range, limit.by, &limit.beyond, &told]);
+            let reported_in =
+                if limit.reported_in.is_empty() { String::new() } else { format!("`{}`", limit.reported_in) };
+            page += &row([limit.what, &limit.default, &limit.range, limit.by, &limit.beyond, &reported_in]);
         }
     }
     page
@@ -92,23 +93,23 @@ fn sessions() -> Vec<Limit> {
     vec![
         limit("one frame", "MAX_FRAME_BYTES", to(bytes(MAX_FRAME_BYTES as u64)))
             .by("gateway, host")
-            .told("Welcome.limits.max_frame_bytes"),
+            .reported_in("Welcome.limits.max_frame_bytes"),
         limit(
             "durable frames whose replies are not acknowledged",
             "MAX_UNACKNOWLEDGED_FRAMES",
             to(count(MAX_UNACKNOWLEDGED_FRAMES as u64)),
         )
         .refused(ErrorReason::WindowExceeded)
-        .told("Welcome.limits.max_unacknowledged_frames"),
+        .reported_in("Welcome.limits.max_unacknowledged_frames"),
         limit("unacknowledged frame bytes", "MAX_UNACKNOWLEDGED_BYTES", to(bytes(MAX_UNACKNOWLEDGED_BYTES as u64)))
             .refused(ErrorReason::WindowExceeded)
-            .told("Welcome.limits.max_unacknowledged_bytes"),
+            .reported_in("Welcome.limits.max_unacknowledged_bytes"),
         limit("how long a session is kept after its last durable frame", "SESSION_EXPIRY_MS", time(SESSION_EXPIRY_MS))
             .refused(ErrorReason::SessionExpired)
-            .told("Welcome.limits.session_expiry"),
+            .reported_in("Welcome.limits.session_expiry"),
         limit("subscriptions at once", "MAX_SUBSCRIPTIONS", to(count(MAX_SUBSCRIPTIONS as u64)))
             .refused(ErrorReason::SubscriptionLimit)
-            .told("Welcome.limits.max_subscriptions"),
+            .reported_in("Welcome.limits.max_subscriptions"),
     ]
 }
 
@@ -116,7 +117,7 @@ fn calls() -> Vec<Limit> {
     vec![
         limit("one unary request", "MAX_UNARY_BYTES", to(bytes(MAX_UNARY_BYTES as u64)))
             .by("gateway, host")
-            .told("Welcome.limits.max_request_bytes"),
+            .reported_in("Welcome.limits.max_request_bytes"),
         limit("a `request_id`", "MAX_REQUEST_ID_BYTES", to(bytes(MAX_REQUEST_ID_BYTES as u64))),
         limit("how long a request's result is stored", "REQUEST_ID_EXPIRY_MS", time(REQUEST_ID_EXPIRY_MS))
             .then("the same id counts as a new request"),
@@ -142,7 +143,7 @@ fn rooms() -> Vec<Limit> {
         )
         .default(count(DEFAULT_MAX_MESSAGES))
         .then("the oldest are deleted")
-        .told("Room.message_retention.max_messages"),
+        .reported_in("Room.message_retention.max_messages"),
         limit(
             "bytes of the room's log",
             "DEFAULT_MAX_LOG_BYTES MAX_LOG_BYTES_RANGE",
@@ -150,11 +151,11 @@ fn rooms() -> Vec<Limit> {
         )
         .default(bytes(DEFAULT_MAX_LOG_BYTES))
         .then("the oldest are deleted")
-        .told("Room.message_retention.max_bytes"),
+        .reported_in("Room.message_retention.max_bytes"),
         limit("age of a message in the room's log", "LOG_AGE_RANGE_MS", range(LOG_AGE_RANGE_MS, time))
             .default("no limit".to_owned())
             .then("the oldest are deleted")
-            .told("Room.message_retention.max_age"),
+            .reported_in("Room.message_retention.max_age"),
         limit(
             "document name changes kept for resuming watchers",
             "MAX_DOCUMENT_CHANGES",
@@ -173,37 +174,37 @@ fn queues() -> Vec<Limit> {
         limit("items of a queue", "DEFAULT_MAX_ITEMS MAX_MAX_ITEMS", to(count(MAX_MAX_ITEMS)))
             .default(count(DEFAULT_MAX_ITEMS))
             .refused(ErrorReason::QueueFull)
-            .told("Queue.settings.max_items"),
+            .reported_in("Queue.settings.max_items"),
         limit("bytes of a queue", "MAX_QUEUE_BYTES", to(bytes(MAX_QUEUE_BYTES)))
             .default("no limit".to_owned())
             .refused(ErrorReason::QueueFull)
-            .told("Queue.settings.max_bytes"),
+            .reported_in("Queue.settings.max_bytes"),
         setting(limit("lease of a delivery", "DEFAULT_LEASE_MS LEASE_RANGE_MS", range(LEASE_RANGE_MS, time)))
             .default(time(DEFAULT_LEASE_MS))
-            .told("Queue.settings.lease"),
+            .reported_in("Queue.settings.lease"),
         limit("deliveries in flight", "DEFAULT_MAX_IN_FLIGHT MAX_IN_FLIGHT_RANGE", range(in_flight, count))
             .default(count(DEFAULT_MAX_IN_FLIGHT.into()))
             .then("receivers wait")
-            .told("Queue.settings.max_in_flight"),
+            .reported_in("Queue.settings.max_in_flight"),
         limit("deliveries of an item", "DEFAULT_MAX_ATTEMPTS MAX_MAX_ATTEMPTS", to(count(MAX_MAX_ATTEMPTS.into())))
             .default(count(DEFAULT_MAX_ATTEMPTS.into()))
             .then("the item is dead-lettered")
-            .told("Queue.settings.max_attempts"),
+            .reported_in("Queue.settings.max_attempts"),
         setting(limit("longest backoff", "DEFAULT_MAX_BACKOFF_MS MAX_BACKOFF_MS", to(time(MAX_BACKOFF_MS))))
             .default(time(DEFAULT_MAX_BACKOFF_MS))
-            .told("Queue.settings.max_backoff"),
+            .reported_in("Queue.settings.max_backoff"),
         setting(limit(
             "how long a `message_id` is remembered",
             "DEFAULT_DEDUPLICATION_WINDOW_MS MAX_DEDUPLICATION_WINDOW_MS",
             to(time(MAX_DEDUPLICATION_WINDOW_MS)),
         ))
         .default(time(DEFAULT_DEDUPLICATION_WINDOW_MS))
-        .told("Queue.settings.deduplication_window"),
+        .reported_in("Queue.settings.deduplication_window"),
         setting(limit("wait of one receive", "MAX_RECEIVE_WAIT_MS", to(time(MAX_RECEIVE_WAIT_MS))))
             .default("none".to_owned()),
         setting(limit("items that one call purges", "MAX_PURGE_ITEMS", to(count(MAX_PURGE_ITEMS.into()))))
             .default(count(MAX_PURGE_ITEMS.into())),
-        limit("how long an acknowledged delivery is remembered", "ACKED_MEMORY_MS", time(ACKED_MEMORY_MS))
+        limit("how long an acknowledged delivery is remembered", "ACK_RETENTION_MS", time(ACK_RETENTION_MS))
             .then("a repeated acknowledgement is `STALE`"),
     ]
 }
@@ -211,9 +212,9 @@ fn queues() -> Vec<Limit> {
 fn items() -> Vec<Limit> {
     vec![
         limit("an item's body", "MAX_ITEM_BYTES", to(bytes(MAX_ITEM_BYTES as u64)))
-            .told("Welcome.limits.max_item_bytes"),
+            .reported_in("Welcome.limits.max_item_bytes"),
         limit("items or deliveries of one request", "MAX_BATCH_ITEMS", to(count(MAX_BATCH_ITEMS as u64)))
-            .told("Welcome.limits.max_batch_items"),
+            .reported_in("Welcome.limits.max_batch_items"),
         limit("priority", "MAX_PRIORITY", to(count(MAX_PRIORITY.into())))
             .default("0".to_owned())
             .refused(ErrorReason::FieldInvalid),
@@ -229,7 +230,7 @@ fn items() -> Vec<Limit> {
 fn documents() -> Vec<Limit> {
     vec![
         limit("one update, and one patch", "MAX_UPDATE_BYTES", to(bytes(MAX_UPDATE_BYTES as u64)))
-            .told("Welcome.limits.max_update_bytes"),
+            .reported_in("Welcome.limits.max_update_bytes"),
         limit("one write by a Yjs editor", "UPDATE_PART_BYTES", to(bytes(UPDATE_PART_BYTES as u64)))
             .by("gateway")
             .then("it is split into several updates, unless it is a single value"),
@@ -241,7 +242,7 @@ fn documents() -> Vec<Limit> {
             .then("an editor with such a copy recreates the document"),
         limit("a document", "MAX_DOCUMENT_BYTES", to(bytes(MAX_DOCUMENT_BYTES)))
             .refused(ErrorReason::DocumentTooLarge)
-            .told("Welcome.limits.max_document_bytes"),
+            .reported_in("Welcome.limits.max_document_bytes"),
         limit("a document's JSON in one response or page", "MAX_JSON_BYTES", to(bytes(MAX_JSON_BYTES as u64))),
         limit("documents of a room", "MAX_DOCUMENTS_PER_ROOM", to(count(MAX_DOCUMENTS_PER_ROOM.into())))
             .refused(ErrorReason::DocumentLimit),
@@ -261,7 +262,7 @@ fn documents() -> Vec<Limit> {
 fn messages_and_participants() -> Vec<Limit> {
     vec![
         limit("a message's body", "MAX_MESSAGE_BYTES", to(bytes(MAX_MESSAGE_BYTES as u64)))
-            .told("Welcome.limits.max_message_bytes"),
+            .reported_in("Welcome.limits.max_message_bytes"),
         limit("a message's type", "MAX_MESSAGE_TYPE_BYTES", to(bytes(MAX_MESSAGE_TYPE_BYTES as u64))),
         limit("named recipients of an ephemeral message", "MAX_RECEIVERS", to(count(MAX_RECEIVERS as u64))),
         limit("participants in a room", "MAX_PARTICIPANTS", to(count(MAX_PARTICIPANTS as u64)))
@@ -275,7 +276,7 @@ fn messages_and_participants() -> Vec<Limit> {
         )
         .default(time(DEFAULT_PRESENCE_LEASE_MS))
         .refused(ErrorReason::FieldInvalid)
-        .told("AttachParticipantResponse.lease"),
+        .reported_in("AttachParticipantResponse.lease"),
     ]
 }
 
@@ -343,16 +344,17 @@ mod tests {
         let declared: BTreeSet<&str> = declared.collect();
         let groups = groups();
         let limits = groups.iter().flat_map(|(_, limits)| limits);
-        let told: BTreeSet<&str> = limits.flat_map(|limit| limit.constants.split_whitespace()).collect();
-        assert_eq!(declared, told);
+        let reported_in: BTreeSet<&str> = limits.flat_map(|limit| limit.constants.split_whitespace()).collect();
+        assert_eq!(declared, reported_in);
     }
 
     #[test]
     fn listed_limit_fields_exist_and_cover_all_welcome_limits() {
         let package = Package::public();
         let groups = groups();
-        let told: BTreeSet<&str> = groups.iter().flat_map(|(_, limits)| limits).map(|limit| limit.told).collect();
-        for path in told.iter().filter(|path| !path.is_empty()) {
+        let reported_in: BTreeSet<&str> =
+            groups.iter().flat_map(|(_, limits)| limits).map(|limit| limit.reported_in).collect();
+        for path in reported_in.iter().filter(|path| !path.is_empty()) {
             let mut names = path.split('.');
             let mut message = names.next().unwrap_or_default().to_owned();
             for name in names {
@@ -364,7 +366,11 @@ mod tests {
             }
         }
         for field in fields(&package, "Limits") {
-            assert!(told.contains(format!("Welcome.limits.{}", field.name).as_str()), "{} is missing", field.name);
+            assert!(
+                reported_in.contains(format!("Welcome.limits.{}", field.name).as_str()),
+                "{} is missing",
+                field.name
+            );
         }
     }
 

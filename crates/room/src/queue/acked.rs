@@ -5,7 +5,7 @@
 //! last acknowledgement.
 
 use conclave_types::Timestamp;
-use conclave_types::limits::ACKED_MEMORY_MS;
+use conclave_types::limits::ACK_RETENTION_MS;
 
 use super::Queue;
 use crate::TableError;
@@ -76,7 +76,7 @@ impl AckedBlock {
     }
 
     pub fn forget_at(&self) -> Timestamp {
-        self.time.plus_ms(ACKED_MEMORY_MS)
+        self.time.plus_ms(ACK_RETENTION_MS)
     }
 
     /// Returns the acknowledged items and their attempts. `block` is the number of this block.

@@ -4,7 +4,7 @@
 //! them. Until then, watchers that reconnect to the room are notified of the deletion. Invariants: a queue's number is
 //! never reused, and a delivery id of a deleted queue never matches an item of a later queue.
 
-use conclave_types::limits::ACKED_MEMORY_MS;
+use conclave_types::limits::ACK_RETENTION_MS;
 use conclave_types::{QueueName, RoomUid};
 
 use super::bury::default_dead_letter_name;
@@ -49,7 +49,7 @@ impl Apply for DeleteQueue {
             queue.forget_timer(state, timer);
         }
         // Keep the deleted queue's header at least until this timer fires.
-        queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACKED_MEMORY_MS));
+        queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACK_RETENTION_MS));
         state.emit(Effect::QueueDeleted { room, queue: name.clone() });
         Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
     }

@@ -176,7 +176,7 @@ fn standing(item: &v1::QueueItem) -> String {
     if let Some(dead) = &item.dead_letter {
         let because = dead.failures.last().map(|last| last.reason.as_str()).filter(|reason| !reason.is_empty());
         let because = because.map(|reason| format!(": {}", body::line(reason.as_bytes()))).unwrap_or_default();
-        said.push(format!("died in {}, {}{because}", dead.queue, death(dead.reason())));
+        said.push(format!("died in {}, {}{because}", dead.queue, dead_letter_reason(dead.reason())));
     }
     said.join("; ")
 }
@@ -189,7 +189,7 @@ fn dead_letter(dead: &v1::DeadLetter) -> Value {
         })
     };
     json!({
-        "queue": dead.queue, "item": dead.item, "time": time(dead.time.as_ref()), "reason": death(dead.reason()),
+        "queue": dead.queue, "item": dead.item, "time": time(dead.time.as_ref()), "reason": dead_letter_reason(dead.reason()),
         "attempts": dead.attempts, "group": dead.group,
         "failures": dead.failures.iter().map(failure).collect::<Vec<_>>(),
     })
@@ -205,7 +205,7 @@ fn state(state: v1::ItemState) -> &'static str {
     }
 }
 
-fn death(reason: v1::dead_letter::Reason) -> &'static str {
+fn dead_letter_reason(reason: v1::dead_letter::Reason) -> &'static str {
     use v1::dead_letter::Reason;
     match reason {
         Reason::Unspecified => "unknown",

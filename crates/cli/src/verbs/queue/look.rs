@@ -9,7 +9,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{describe, items, name};
 use crate::flags::{Output, PeekArgs, PeekedState, QueueArgs, StatsArgs};
-use crate::roles::told_to_stop;
+use crate::roles::shutdown_signal;
 use crate::verbs::{print, rooms};
 
 pub async fn peek(client: &Client, output: Output, peek: &PeekArgs) -> Result<()> {
@@ -72,7 +72,7 @@ pub async fn stats(client: &Client, output: Output, stats: &StatsArgs) -> Result
     if stats.watch {
         return tokio::select! {
             watched = watch_stats(client, output, stats) => watched,
-            stop = told_to_stop() => stop,
+            stop = shutdown_signal() => stop,
         };
     }
     let response = read_stats(client, &stats.target).await?;

@@ -22,7 +22,7 @@ use crate::flags::{Output, QueueArgs};
 use crate::verbs::print;
 
 /// Minimum interval between progress messages.
-const SAY_EVERY: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Moves items to the queue `to`. If `to` is `None`, returns dead letters to their source queues.
 pub async fn move_items(
@@ -45,7 +45,7 @@ pub async fn move_items(
         // The statistics only feed a hint, so ignore errors: a token may be allowed to redrive without being allowed to
         // read them.
         let stats = client.get_queue_stats(request).await.ok().and_then(|response| response.stats);
-        if let Some(hint) = where_letters_are(source, stats.unwrap_or_default(), swept.left) {
+        if let Some(hint) = dead_letter_hint(source, stats.unwrap_or_default(), swept.left) {
             eprintln!("{hint}");
         }
     }
@@ -53,7 +53,7 @@ pub async fn move_items(
 }
 
 /// Returns a hint for a redrive that found no dead letters, such as the name of the actual dead-letter queue.
-fn where_letters_are(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
+fn dead_letter_hint(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
     let QueueArgs { room, queue } = source;
     let v1::QueueStats { dead_letter_queue, dead_count, .. } = stats;
     match (dead_count, left) {
@@ -89,7 +89,7 @@ async fn sweep(
             Err(error) if sweep.done == 0 => return Err(error.into()),
             Err(error) => return Err(Error::from(error).context(format!("after {} were {word}", sweep.done))),
         }
-        if said_at.elapsed() >= SAY_EVERY {
+        if said_at.elapsed() >= PROGRESS_INTERVAL {
             eprintln!("{} {word}, {} remaining", sweep.done, sweep.left);
             said_at = Instant::now();
         }
@@ -108,20 +108,20 @@ struct Step {
 #[derive(Debug)]
 struct Sweep {
     goal: u64,
-    most_a_call: u32,
+    max_per_call: u32,
     begun: bool,
     done: u64,
     left: u64,
 }
 
 impl Sweep {
-    fn new(max: Option<u64>, most_a_call: u32) -> Self {
-        Sweep { goal: max.unwrap_or(u64::MAX), most_a_call, begun: false, done: 0, left: 0 }
+    fn new(max: Option<u64>, max_per_call: u32) -> Self {
+        Sweep { goal: max.unwrap_or(u64::MAX), max_per_call, begun: false, done: 0, left: 0 }
     }
 
     /// Returns the number of items to request in the next call, or `None` when finished.
     fn ask(&self) -> Option<u32> {
-        let wanted = self.goal.saturating_sub(self.done).min(self.most_a_call.into());
+        let wanted = self.goal.saturating_sub(self.done).min(self.max_per_call.into());
         u32::try_from(wanted).ok().filter(|wanted| *wanted > 0)
     }
 
@@ -188,7 +188,7 @@ mod tests {
     fn redrive_of_the_source_queue_hints_at_its_dead_letter_queue() {
         let source = QueueArgs { room: "lab".parse().expect("a room"), queue: "jobs".parse().expect("a queue") };
         let stats = |dead_count| v1::QueueStats { dead_letter_queue: "grave".into(), dead_count, ..Default::default() };
-        let hint = |dead_count, left| where_letters_are(&source, stats(dead_count), left);
+        let hint = |dead_count, left| dead_letter_hint(&source, stats(dead_count), left);
         let there = "the dead letters of jobs are in grave, 7 now: conclave room queue redrive lab grave";
         assert_eq!([hint(7, 0), hint(7, 3)], [Some(there.to_owned()), Some(there.to_owned())]);
         assert_eq!(hint(0, 0), None);

@@ -14,13 +14,13 @@ use conclave_types::limits::{MAX_BATCH_ITEMS, MAX_RECEIVE_WAIT_MS};
 
 use super::{items, name, settle};
 use crate::flags::{Output, TailArgs};
-use crate::roles::told_to_stop;
+use crate::roles::shutdown_signal;
 use crate::verbs::events::RECONNECT_FOR;
 use crate::verbs::print;
 
 pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()> {
     let parent = name(&tail.target);
-    let mut stop = pin!(told_to_stop());
+    let mut stop = pin!(shutdown_signal());
     let ack = async |printed: &[v1::Delivery]| settle::ack_printed(client, &parent, printed).await;
     // Handle the stop signal only while waiting for items, so that printed items are always acknowledged first.
     if let Some(max) = tail.max {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{items, name};
 use crate::flags::{Output, TailArgs};
-use crate::roles::told_to_stop;
+use crate::roles::shutdown_signal;
 use crate::verbs::print;
 
 /// Minimum pause between polls. If the previous poll took longer, the pause is as long as that poll.
@@ -35,7 +35,7 @@ pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()>
     };
     tokio::select! {
         followed = follow(output, tail.max, look) => followed,
-        stop = told_to_stop() => stop,
+        stop = shutdown_signal() => stop,
     }
 }
 
@@ -48,10 +48,10 @@ async fn follow(
     if output == Output::Table {
         print::line(&items::watched_head())?;
     }
-    let (mut place, mut left) = (Place::default(), max.unwrap_or(u64::MAX));
+    let (mut place, mut left) = (PollState::default(), max.unwrap_or(u64::MAX));
     while left > 0 {
         let Some(page) = look(place.page_token.clone()).await? else { break };
-        for item in place.news(page).into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
+        for item in place.new_items(page).into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
             print::line(&items::watched_line(output, &item))?;
             left -= 1;
         }
@@ -61,17 +61,17 @@ async fn follow(
 
 /// Polling state: the next page, and the items seen so far.
 #[derive(Debug, Default)]
-struct Place {
+struct PollState {
     page_token: String,
     /// Items found by the previous poll, keyed by number and attempts, so that a requeued item counts as new.
     before: HashSet<(u64, u32)>,
     found: HashSet<(u64, u32)>,
 }
 
-impl Place {
-    fn news(&mut self, page: v1::ListItemsResponse) -> Vec<v1::QueueItem> {
-        let mut news = page.items;
-        news.retain(|item| {
+impl PollState {
+    fn new_items(&mut self, page: v1::ListItemsResponse) -> Vec<v1::QueueItem> {
+        let mut new_items = page.items;
+        new_items.retain(|item| {
             let id = (item.item, item.attempts);
             self.found.insert(id) && !self.before.contains(&id)
         });
@@ -79,7 +79,7 @@ impl Place {
         if self.page_token.is_empty() {
             self.before = std::mem::take(&mut self.found);
         }
-        news
+        new_items
     }
 }
 
@@ -96,19 +96,19 @@ mod tests {
 
     #[test]
     fn polling_reports_an_item_once_and_again_when_it_is_requeued() {
-        let mut place = Place::default();
-        let mut news = |items: &[(u64, u32)], next: &str| {
-            let news: Vec<_> = place.news(page(items, next)).iter().map(|item| item.item).collect();
-            (news, place.page_token.clone())
+        let mut place = PollState::default();
+        let mut new_items = |items: &[(u64, u32)], next: &str| {
+            let new_items: Vec<_> = place.new_items(page(items, next)).iter().map(|item| item.item).collect();
+            (new_items, place.page_token.clone())
         };
-        assert_eq!(news(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
-        assert_eq!(news(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
-        assert_eq!(news(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
+        assert_eq!(new_items(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
+        assert_eq!(new_items(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
+        assert_eq!(new_items(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
         // A poll of two pages, then a poll that finds a new item ahead of the known ones.
-        assert_eq!(news(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
-        assert_eq!(news(&[(5, 0)], ""), (vec![5], String::new()));
-        assert_eq!(news(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));
-        assert_eq!(news(&[(4, 0), (5, 0)], ""), (vec![], String::new()));
+        assert_eq!(new_items(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
+        assert_eq!(new_items(&[(5, 0)], ""), (vec![5], String::new()));
+        assert_eq!(new_items(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));
+        assert_eq!(new_items(&[(4, 0), (5, 0)], ""), (vec![], String::new()));
     }
 
     #[tokio::test]
