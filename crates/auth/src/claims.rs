@@ -210,7 +210,7 @@ impl Claims {
     }
 
     /// Scope `sync` for at least one path.
-    pub fn may_open_some(&self) -> bool {
+    pub fn may_open_any_document(&self) -> bool {
         self.rights.admin
             || match &self.rights.sync {
                 SyncRights::None => false,
@@ -372,12 +372,12 @@ mod tests {
     #[test]
     fn sync_rights_can_grant_all_documents_or_none() {
         let all = claims(OpenRooms::All, Rights { sync: SyncRights::All, ..Default::default() });
-        assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_some());
+        assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_any_document());
         let none = syncing(&[]);
-        assert!(!none.may_open(&path("a")) && !none.may_edit(&path("a")) && !none.may_open_some());
-        assert!(syncing(&[("a", true)]).may_open_some());
-        assert!(claims(OpenRooms::All, Rights::admin()).may_open_some());
-        assert!(!claims(OpenRooms::All, Rights::default()).may_open_some());
+        assert!(!none.may_open(&path("a")) && !none.may_edit(&path("a")) && !none.may_open_any_document());
+        assert!(syncing(&[("a", true)]).may_open_any_document());
+        assert!(claims(OpenRooms::All, Rights::admin()).may_open_any_document());
+        assert!(!claims(OpenRooms::All, Rights::default()).may_open_any_document());
     }
 
     #[test]

@@ -12,7 +12,7 @@
 //! The deleted element keeps the clocks of the omitted content, so dependent edits can still be applied. Once the
 //! writer has applied [`Accepted::repair`], its document matches the room's.
 
-mod foundations;
+mod dependencies;
 mod left_out;
 
 use bytes::Bytes;
@@ -25,9 +25,9 @@ use crate::order::in_order;
 use crate::places::{MAX_NESTED_TYPES, Places};
 use crate::split::part::{Parts, Sizes};
 use crate::structure::Bounds;
-use foundations::Founded;
-use left_out::Finder;
+use dependencies::Applicable;
 pub use left_out::LeftOut;
+use left_out::RootFinder;
 
 /// The result of [`accept`] for one update.
 #[derive(Debug, Default)]
@@ -58,19 +58,19 @@ pub struct Accepted {
 pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Result<Accepted, UpdateError> {
     let largest = max_bytes.min(MAX_UPDATE_BYTES);
     let sizes = Sizes { usual: largest.min(UPDATE_PART_BYTES), largest };
-    let Founded { update: founded, flawed, missing } = foundations::founded(update, known)?;
-    let mut finder = Finder::new(update);
+    let Applicable { update: applicable, flawed, missing } = dependencies::applicable(update, known)?;
+    let mut finder = RootFinder::new(update);
     let mut left_out: Vec<LeftOut> = flawed.into_iter().map(|flawed| finder.flawed(flawed)).collect();
-    let (founded, survey) = shallow(founded, &mut finder, &mut left_out)?;
+    let (applicable, survey) = shallow(applicable, &mut finder, &mut left_out)?;
 
-    let is_small = founded.len() <= sizes.usual && Bounds::UPDATE.allow_clients(survey.clients()).is_ok();
+    let is_small = applicable.len() <= sizes.usual && Bounds::UPDATE.allow_clients(survey.clients()).is_ok();
     if left_out.is_empty() && is_small {
         let says_something = !survey.clocks.added.is_empty() || survey.clocks.deletes;
-        let parts = if says_something { vec![founded] } else { Vec::new() };
+        let parts = if says_something { vec![applicable] } else { Vec::new() };
         return Ok(Accepted { parts, missing, ..Accepted::default() });
     }
-    let mut parts = Parts::new(&founded, sizes);
-    in_order(&founded, &survey, |block| parts.add(block))?;
+    let mut parts = Parts::new(&applicable, sizes);
+    in_order(&applicable, &survey, |block| parts.add(block))?;
     left_out.extend(parts.take_too_large().into_iter().map(|part| finder.too_large(part, largest)));
     let mut deleted = survey.deleted;
     let mut repair = None;
@@ -91,7 +91,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
 /// Removes the types that the update nests deeper than the nesting limit.
 fn shallow(
     update: Bytes,
-    finder: &mut Finder<'_>,
+    finder: &mut RootFinder<'_>,
     left_out: &mut Vec<LeftOut>,
 ) -> Result<(Bytes, Survey), UpdateError> {
     let surveyed = survey(&update, Bounds::MESSAGE)?;

@@ -8,7 +8,7 @@
 //! parent. These checks run when the document is loaded ([`places`](crate::places)).
 
 mod causality;
-mod rehearsal;
+mod trial_apply;
 
 use conclave_types::{AddedClocks, RequiredClock, UpdateClocks, YjsClient};
 use yrs::Update;
@@ -84,7 +84,7 @@ pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     let decoded = guard::catch(|| Update::decode_v1(update));
     let decoded = decoded.map_err(|panic| UpdateError::Unreadable(panic.to_string()))?;
     let decoded = decoded.map_err(|error| UpdateError::Unreadable(error.to_string()))?;
-    rehearsal::rehearse(update, &survey, decoded)?;
+    trial_apply::apply_to_stub(update, &survey, decoded)?;
     Ok(survey.clocks)
 }
 

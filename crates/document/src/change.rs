@@ -20,7 +20,7 @@ pub use text::TextEdit;
 /// Maximum number of bytes that one change may scan, assuming that each operation scans the whole document. This allows
 /// about 1,000 operations on 2 MiB, or 64 on a document of maximum size, and takes about as long as loading that
 /// document.
-const MAX_PASSED_BYTES: usize = 2 << 30;
+const MAX_SCANNED_BYTES: usize = 2 << 30;
 
 /// A requested change to a document.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,7 +40,7 @@ impl Change {
             Self::Text { edits, .. } => ("edits", edits.len()),
             Self::Patch(patch) => ("patch", patch.weight()),
         };
-        let most = MAX_PASSED_BYTES / bytes.max(1);
+        let most = MAX_SCANNED_BYTES / bytes.max(1);
         if operations > most {
             let rule = format!(
                 "has as much to do as {operations} operations, a document of {bytes} bytes takes {most} at once"

@@ -22,7 +22,10 @@ pub struct Deletions {
 }
 
 /// True if `answer` adds nothing to `updates`: it has no insertions, and `updates` already contain all its deletions.
-pub fn have_all_of<'a>(updates: impl IntoIterator<Item = &'a [u8]>, answer: &[u8]) -> Result<bool, UpdateError> {
+pub fn is_redundant_update<'a>(
+    updates: impl IntoIterator<Item = &'a [u8]>,
+    answer: &[u8],
+) -> Result<bool, UpdateError> {
     let mut said = Deletions::default();
     walk(answer, Bounds::MESSAGE, &mut said)?;
     if said.has_blocks {
@@ -168,7 +171,7 @@ mod tests {
     #[test]
     fn deletions_spread_over_several_updates_count_as_known() {
         let known = [deleting(&[(2, &[(0, 3), (9, 1)]), (1, &[(0, 2)])]), deleting(&[(1, &[(2, 3)])])];
-        let all = |answer: &[u8]| have_all_of(known.iter().map(Vec::as_slice), answer).unwrap();
+        let all = |answer: &[u8]| is_redundant_update(known.iter().map(Vec::as_slice), answer).unwrap();
         assert!(all(&[0, 0]));
         assert!(all(&deleting(&[(1, &[(1, 4)])])), "over a seam");
         assert!(all(&deleting(&[(2, &[(1, 1), (9, 1)]), (1, &[(0, 5)])])));
@@ -176,7 +179,7 @@ mod tests {
         assert!(!all(&deleting(&[(2, &[(2, 2)])])), "into a hole");
         assert!(!all(&deleting(&[(3, &[(0, 1)])])), "of somebody else");
         assert!(!all(&[1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0]), "inserts");
-        assert!(have_all_of([], &[7]).is_err());
+        assert!(is_redundant_update([], &[7]).is_err());
     }
 
     #[test]

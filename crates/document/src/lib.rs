@@ -42,7 +42,7 @@ pub use admission::{UpdateError, admit, clocks_of, validate};
 pub use change::{Change, ChangeError, change};
 pub use compaction::{CompactionError, compact};
 pub use compare::{Comparison, compare};
-pub use deletions::{collect, have_all_of};
+pub use deletions::{collect, is_redundant_update};
 pub use gather::{Gathered, gather};
 pub use join::diff;
 pub use load::DocumentError;

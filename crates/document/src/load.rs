@@ -26,7 +26,7 @@ use crate::steps;
 use crate::structure::Bounds;
 
 /// Updates per transaction: enough to amortize the commit, but few enough to keep the block lists short.
-const UPDATES_OF_A_TRANSACTION: usize = 512;
+const UPDATES_PER_TRANSACTION: usize = 512;
 
 /// The reason why stored bytes could not be loaded as a document.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -82,7 +82,7 @@ impl Loaded {
     }
 
     /// Sets the upper bound on the nesting depth of the document's types.
-    pub fn has_levels(&mut self, levels: usize) {
+    pub fn set_nesting_depth(&mut self, levels: usize) {
         self.document.levels = levels;
     }
 
@@ -183,7 +183,7 @@ impl<'a> Pieces<'a> {
         let bytes: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
         let surveys = bytes.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
         let surveys = surveys.collect::<Result<Vec<Survey>, UpdateError>>()?;
-        follow_each_other(&surveys)?;
+        check_causal_order(&surveys)?;
         let mut places = Places::of_documents();
         let bytes = bytes.into_iter().zip(&surveys).map(|(piece, survey)| places.add(piece, survey));
         let bytes = bytes.collect::<Result<_, UpdateError>>()?;
@@ -207,13 +207,13 @@ impl<'a> Pieces<'a> {
         }
         let mut loaded = Loaded::empty(client);
         // Leave room for the nesting that an edit may add.
-        loaded.has_levels(self.levels + MAX_UPDATE_NESTING);
+        loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
         if self.surveys.iter().any(|survey| survey.subdocuments > 0) {
             loaded.has_subdocuments();
         } else {
-            while updates.len() > UPDATES_OF_A_TRANSACTION {
-                loaded.apply(updates.by_ref().take(UPDATES_OF_A_TRANSACTION), |_| ())?;
+            while updates.len() > UPDATES_PER_TRANSACTION {
+                loaded.apply(updates.by_ref().take(UPDATES_PER_TRANSACTION), |_| ())?;
             }
         }
         loaded.apply(updates, finish)?;
@@ -222,7 +222,7 @@ impl<'a> Pieces<'a> {
 }
 
 /// Checks that each update depends only on earlier updates, so that yrs never keeps one pending.
-fn follow_each_other(surveys: &[Survey]) -> Result<(), DocumentError> {
+fn check_causal_order(surveys: &[Survey]) -> Result<(), DocumentError> {
     let mut clocks = Clocks::new();
     for update in surveys.iter().map(|survey| &survey.clocks) {
         let known = |client: YjsClient| clocks.get(&client).copied().unwrap_or_default();

@@ -9,11 +9,11 @@ use crate::structure::{self, Block, Bounds, Visitor};
 pub fn in_order(
     update: &[u8],
     survey: &Survey,
-    mut tell: impl FnMut(&Block) -> Result<(), UpdateError>,
+    mut visit: impl FnMut(&Block) -> Result<(), UpdateError>,
 ) -> Result<(), UpdateError> {
     // The blocks of a single client are already in causal order.
     if survey.clocks.added.len() <= 1 {
-        return structure::walk(update, Bounds::DOCUMENT, &mut Telling(tell));
+        return structure::walk(update, Bounds::DOCUMENT, &mut BlockCallback(visit));
     }
     let mut sections = Sections::default();
     structure::walk(update, Bounds::DOCUMENT, &mut sections)?;
@@ -24,7 +24,7 @@ pub fn in_order(
         let place = &mut sections[section];
         while place.clock < *to {
             let block = structure::block_at(update, place.position, *client, place.clock)?;
-            tell(&block)?;
+            visit(&block)?;
             place.position = block.bytes.1;
             place.clock += block.len;
         }
@@ -32,9 +32,9 @@ pub fn in_order(
     Ok(())
 }
 
-struct Telling<F>(F);
+struct BlockCallback<F>(F);
 
-impl<F: FnMut(&Block) -> Result<(), UpdateError>> Visitor for Telling<F> {
+impl<F: FnMut(&Block) -> Result<(), UpdateError>> Visitor for BlockCallback<F> {
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
         (self.0)(block)
     }

@@ -25,7 +25,7 @@ use conclave_types::{AddedClocks, YjsClient};
 use crate::admission::{Survey, UpdateError};
 use crate::order::in_order;
 use crate::structure::{Block, Content, Id, Place};
-use amended::{Amended, Fate};
+use amended::{Amended, Correction};
 
 /// Maximum nesting depth of shared types. Deeper content is dropped when a document is read.
 ///
@@ -65,7 +65,7 @@ const INSIDE_ELSEWHERE: TypeNumber = 1;
 
 /// The container of an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Seat {
+enum Container {
     /// The element is garbage-collected and has no parent.
     Gone,
     /// The element is a list item of the type `of`, or a map entry if `keyed` is true.
@@ -83,7 +83,7 @@ struct Elements {
 #[derive(Debug)]
 struct Run {
     from: u64,
-    seat: Seat,
+    container: Container,
     /// If the elements are types, the type number of the first. The others are numbered consecutively.
     types: Option<TypeNumber>,
 }
@@ -148,11 +148,11 @@ impl Places {
         let end = block.clock + block.len;
         let known = self.end(block.client);
         if end <= known {
-            return amended.add(update, block, Fate::Stays);
+            return amended.add(update, block, Correction::Stays);
         }
         let from = block.clock.max(known);
-        let (mut seat, mut fate) = self.settle(update, block, known);
-        if let Seat::In { of, .. } = seat {
+        let (mut container, mut correction) = self.settle(update, block, known);
+        if let Container::In { of, .. } = container {
             let depth = usize::from(self.depths[of as usize]);
             match &mut self.depth {
                 Depth::Limited(limit) if depth > *limit => return Err(UpdateError::TypeNesting { limit: *limit }),
@@ -161,23 +161,23 @@ impl Places {
                         Some(last) if last.client == block.client && last.to == from => last.to = end,
                         _ => too_deep.push(AddedClocks { client: block.client, from, to: end }),
                     }
-                    (seat, fate) = (Seat::Gone, Fate::Collected);
+                    (container, correction) = (Container::Gone, Correction::Collected);
                 }
                 _ => {}
             }
         }
         let replaces_itself = end - from > 1 && block.content != Content::Deleted;
-        if replaces_itself && matches!(seat, Seat::In { keyed: true, .. }) {
+        if replaces_itself && matches!(container, Container::In { keyed: true, .. }) {
             amended.supersede(AddedClocks { client: block.client, from, to: end - 1 });
         }
-        amended.add(update, block, fate)?;
-        let types = self.number(seat, block.content);
-        self.clients.entry(block.client).or_default().push(Run { from, seat, types }, end);
+        amended.add(update, block, correction)?;
+        let types = self.number(container, block.content);
+        self.clients.entry(block.client).or_default().push(Run { from, container, types }, end);
         Ok(())
     }
 
     /// Returns the container of a block's elements, and the correction that yrs needs to put them there.
-    fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Seat, Fate) {
+    fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Container, Correction) {
         let goes_on = block.clock < known;
         let place = match block.place {
             // A block that overlaps known elements continues after them, whatever parent it claims.
@@ -186,24 +186,24 @@ impl Places {
         };
         let behind = goes_on.then(|| Id { client: block.client, clock: known - 1 });
         match place {
-            Place::Gone => (Seat::Gone, Fate::Stays),
+            Place::Gone => (Container::Gone, Correction::Stays),
             Place::Root { name, keyed } => {
                 let of = self.root(&update[name.0..name.1]);
-                (Seat::In { of, keyed }, Fate::Stays)
+                (Container::In { of, keyed }, Correction::Stays)
             }
             Place::Inside { parent, keyed } => match self.type_of(parent) {
-                Some(of) => (Seat::In { of, keyed }, Fate::Stays),
-                None => (Seat::Gone, Fate::Collected),
+                Some(of) => (Container::In { of, keyed }, Correction::Stays),
+                None => (Container::Gone, Correction::Collected),
             },
             Place::Beside { left, right } => {
                 let left = behind.or(left);
-                match (left.or(right).map_or(Seat::Gone, |beside| self.seat(beside)), left) {
-                    (Seat::Gone, _) => (Seat::Gone, Fate::Collected),
-                    (seat, None) => (seat, Fate::Stays),
-                    (seat, Some(left)) => {
-                        let near = right.filter(|right| self.seat(*right) == seat);
+                match (left.or(right).map_or(Container::Gone, |beside| self.container(beside)), left) {
+                    (Container::Gone, _) => (Container::Gone, Correction::Collected),
+                    (container, None) => (container, Correction::Stays),
+                    (container, Some(left)) => {
+                        let near = right.filter(|right| self.container(*right) == container);
                         let stays = near == right && !goes_on;
-                        (seat, if stays { Fate::Stays } else { Fate::Beside { left, right: near } })
+                        (container, if stays { Correction::Stays } else { Correction::Beside { left, right: near } })
                     }
                 }
             }
@@ -221,16 +221,16 @@ impl Places {
     }
 
     /// Assigns and returns a type number if the element is a new type.
-    fn number(&mut self, seat: Seat, content: Content) -> Option<TypeNumber> {
-        let Seat::In { of, .. } = seat else { return None };
+    fn number(&mut self, container: Container, content: Content) -> Option<TypeNumber> {
+        let Container::In { of, .. } = container else { return None };
         (content == Content::Type).then(|| {
             self.depths.push(self.depths[of as usize] + 1);
             self.depths.len() as TypeNumber - 1
         })
     }
 
-    fn seat(&self, id: Id) -> Seat {
-        self.run(id).map_or(Seat::In { of: ELSEWHERE, keyed: false }, |run| run.seat)
+    fn container(&self, id: Id) -> Container {
+        self.run(id).map_or(Container::In { of: ELSEWHERE, keyed: false }, |run| run.container)
     }
 
     fn type_of(&self, id: Id) -> Option<TypeNumber> {
@@ -250,7 +250,7 @@ impl Elements {
         let goes_on = self.end == run.from
             && self.runs.last().is_some_and(|last| {
                 let expected = last.types.map(|first| first + (run.from - last.from) as TypeNumber);
-                last.seat == run.seat && expected == run.types
+                last.container == run.container && expected == run.types
             });
         if !goes_on {
             self.runs.push(run);

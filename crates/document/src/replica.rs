@@ -58,7 +58,7 @@ pub struct Replica {
     client: YjsClient,
     texts: HashMap<String, TextRef>,
     /// State for the fast edit path. `None` once an update from another client has been applied.
-    alone: Option<Alone>,
+    sole_writer: Option<SoleWriter>,
     /// False while no text can contain a surrogate pair, so that edits can skip the check for split pairs.
     may_hold_pairs: bool,
     places: Places,
@@ -70,7 +70,7 @@ pub struct Replica {
 const MAX_WAITING: usize = 4_096;
 
 #[derive(Default)]
-struct Alone {
+struct SoleWriter {
     texts: HashMap<String, Runs>,
     clock: u64,
 }
@@ -82,7 +82,7 @@ impl Replica {
             loaded: Loaded::empty(client),
             client,
             texts: HashMap::new(),
-            alone: Some(Alone::default()),
+            sole_writer: Some(SoleWriter::default()),
             may_hold_pairs: false,
             places: Places::default(),
             waiting: Vec::new(),
@@ -103,10 +103,10 @@ impl Replica {
     pub fn edit(&mut self, root: &str, edits: &[Edit]) -> Result<Bytes, ReplicaError> {
         self.may_hold_pairs |= edits.iter().any(|edit| may_hold_pairs(edit.insert.as_bytes()));
         if self.may_hold_pairs {
-            self.keep_characters(root, edits)?;
+            self.check_character_boundaries(root, edits)?;
         }
-        if let Some(alone) = &mut self.alone {
-            let update = alone.edit(self.client, root, edits)?;
+        if let Some(sole_writer) = &mut self.sole_writer {
+            let update = sole_writer.edit(self.client, root, edits)?;
             self.places.add(&update, &survey(&update, Bounds::DOCUMENT)?)?;
             self.integrate(decode(&update)?)?;
             return Ok(Bytes::from(update));
@@ -133,17 +133,17 @@ impl Replica {
     pub fn apply(&mut self, update: &[u8]) -> Result<UpdateClocks, ReplicaError> {
         let survey = survey(update, Bounds::DOCUMENT)?;
         let clocks = survey.clocks.clone();
-        if !self.has_all_for(&clocks) {
+        if !self.has_dependencies_of(&clocks) {
             if self.waiting.len() >= MAX_WAITING {
                 return Err(DocumentError::Incomplete.into());
             }
             self.waiting.push((Bytes::copy_from_slice(update), survey));
             return Ok(clocks);
         }
-        self.take_in(update, &survey)?;
-        while let Some(at) = self.waiting.iter().position(|(_, survey)| self.has_all_for(&survey.clocks)) {
+        self.apply_ready(update, &survey)?;
+        while let Some(at) = self.waiting.iter().position(|(_, survey)| self.has_dependencies_of(&survey.clocks)) {
             let (update, survey) = self.waiting.swap_remove(at);
-            self.take_in(&update, &survey)?;
+            self.apply_ready(&update, &survey)?;
         }
         Ok(clocks)
     }
@@ -175,7 +175,7 @@ impl Replica {
     }
 
     /// Rejects edits that would split a surrogate pair.
-    fn keep_characters(&mut self, root: &str, edits: &[Edit]) -> Result<(), ReplicaError> {
+    fn check_character_boundaries(&mut self, root: &str, edits: &[Edit]) -> Result<(), ReplicaError> {
         let text = self.text_ref(root)?;
         let (length, units) = self.loaded.read(|txn| (text.len(txn), Units::of(&text, txn)))?;
         in_range(length, edits)?;
@@ -191,12 +191,12 @@ impl Replica {
 
     /// True if all dependencies of the update are present. Otherwise yrs would buffer the update and later apply it
     /// unchecked.
-    fn has_all_for(&self, clocks: &UpdateClocks) -> bool {
+    fn has_dependencies_of(&self, clocks: &UpdateClocks) -> bool {
         clocks.added.iter().all(|added| added.from <= self.places.end(added.client))
             && clocks.required.iter().all(|required| required.clock <= self.places.end(required.client))
     }
 
-    fn take_in(&mut self, update: &[u8], survey: &Survey) -> Result<(), ReplicaError> {
+    fn apply_ready(&mut self, update: &[u8], survey: &Survey) -> Result<(), ReplicaError> {
         let added = survey.clocks.added.iter();
         let known: Vec<(YjsClient, u64)> = added.map(|added| (added.client, self.places.end(added.client))).collect();
         let update = self.places.add(update, survey).inspect_err(|_| {
@@ -205,7 +205,7 @@ impl Replica {
         if survey.subdocuments > 0 {
             self.loaded.has_subdocuments();
         }
-        self.alone = None;
+        self.sole_writer = None;
         self.may_hold_pairs |= may_hold_pairs(&update);
         self.integrate(steps::decode(&update, survey)?)
     }
@@ -226,7 +226,7 @@ impl Replica {
     }
 }
 
-impl Alone {
+impl SoleWriter {
     fn edit(&mut self, client: YjsClient, root: &str, edits: &[Edit]) -> Result<Vec<u8>, ReplicaError> {
         let runs = self.texts.entry(root.to_owned()).or_default();
         in_range(runs.len(), edits)?;

@@ -63,7 +63,7 @@ pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result
             for name in &names {
                 let found = (BranchID::get_root(txn, name.as_str()), BranchID::get_root(past, name.as_str()));
                 if let (Some(present), Some(wanted)) = found {
-                    Restoring { txn, past, identities }.branch(present, wanted);
+                    Restorer { txn, past, identities }.branch(present, wanted);
                 }
             }
             Bytes::from(txn.encode_update_v1())
@@ -96,14 +96,14 @@ fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> 
 }
 
 /// Walks the present and the past document in parallel. The nesting limit enforced on loading bounds the recursion.
-struct Restoring<'a, 'b, 'c> {
+struct Restorer<'a, 'b, 'c> {
     txn: &'a mut TransactionMut<'b>,
     /// Never modified. yrs requires a mutable transaction to report the ids of characters.
     past: &'a mut TransactionMut<'c>,
     identities: &'a mut Identities,
 }
 
-impl Restoring<'_, '_, '_> {
+impl Restorer<'_, '_, '_> {
     fn branch(&mut self, present: BranchPtr, wanted: BranchPtr) {
         self.entries(&MapRef::from(present), &MapRef::from(wanted));
         if is_text(present, self.txn) || is_text(wanted, self.past) {

@@ -6,7 +6,7 @@
 use crate::places::MAX_NESTED_TYPES;
 
 /// Nesting depth that fits on a normal thread stack.
-const LEVELS_OF_A_THREAD: usize = 256;
+const LEVELS_ON_THREAD_STACK: usize = 256;
 /// Maximum stack use per nesting level, measured in an unoptimized build. A test checks it with a document of maximum
 /// depth.
 const LEVEL_BYTES: usize = 4 << 10;
@@ -22,5 +22,5 @@ pub fn with_stack<T>(work: impl FnOnce() -> T) -> T {
 
 /// Runs `work` with enough stack for a document nested `levels` deep.
 pub fn for_levels<T>(levels: usize, work: impl FnOnce() -> T) -> T {
-    if levels <= LEVELS_OF_A_THREAD { work() } else { with_stack(work) }
+    if levels <= LEVELS_ON_THREAD_STACK { work() } else { with_stack(work) }
 }

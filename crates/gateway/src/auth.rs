@@ -19,7 +19,7 @@ use crate::reply::Reply;
 use crate::wire::{self, Onward};
 
 /// Maximum time that a call waits for the gateway to receive its first token keys.
-const KEYS_WITHIN: Duration = Duration::from_secs(10);
+const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Verifies tokens with the keys in the cluster table.
 pub struct Authority {
@@ -33,12 +33,12 @@ pub struct Authority {
 #[derive(Clone)]
 pub struct Caller {
     pub claims: Arc<Claims>,
-    voucher: Voucher,
+    signer: ClaimsSigner,
 }
 
 /// Signs claims for hosts.
 #[derive(Clone)]
-pub struct Voucher {
+pub struct ClaimsSigner {
     secret: [u8; 32],
     /// The claims of the caller's newest token.
     claims: Arc<Mutex<Arc<Claims>>>,
@@ -50,10 +50,10 @@ impl Authority {
         Authority { table, clock, audience }
     }
 
-    /// Waits up to `KEYS_WITHIN` for a newly started gateway to receive the cluster's keys.
+    /// Waits up to `KEYS_TIMEOUT` for a newly started gateway to receive the cluster's keys.
     pub async fn keys_known(&self) {
         let mut table = self.table.clone();
-        let _ = tokio::time::timeout(KEYS_WITHIN, table.wait_for(Option::is_some)).await;
+        let _ = tokio::time::timeout(KEYS_TIMEOUT, table.wait_for(Option::is_some)).await;
     }
 
     /// Returns the feature level from the cluster table.
@@ -74,7 +74,7 @@ impl Authority {
         let secret = table.secret.bytes().try_into().map_err(|_| ApiError::internal("cluster secret"))?;
         let claims = Arc::new(claims);
         let newest = Arc::new(Mutex::new(claims.clone()));
-        Ok(Caller { voucher: Voucher { secret, claims: newest, clock: self.clock.clone() }, claims })
+        Ok(Caller { signer: ClaimsSigner { secret, claims: newest, clock: self.clock.clone() }, claims })
     }
 }
 
@@ -82,7 +82,7 @@ impl Caller {
     #[cfg(test)]
     pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
         let claims = Arc::new(claims);
-        Caller { voucher: Voucher { secret: [0; 32], claims: Arc::new(Mutex::new(claims.clone())), clock }, claims }
+        Caller { signer: ClaimsSigner { secret: [0; 32], claims: Arc::new(Mutex::new(claims.clone())), clock }, claims }
     }
 
     pub fn project(&self) -> &ProjectId {
@@ -92,9 +92,9 @@ impl Caller {
     /// Waits until the caller's token and any [renewal](Self::prolong) have expired. Reads the wall clock only once, so
     /// a later clock jump does not close open streams.
     pub async fn token_ended(&self) {
-        let mut counted = self.voucher.clock.wall();
+        let mut counted = self.signer.clock.wall();
         loop {
-            let expires = self.voucher.claims.lock().expires;
+            let expires = self.signer.claims.lock().expires;
             if expires <= counted {
                 return;
             }
@@ -106,7 +106,7 @@ impl Caller {
     /// Renews the caller's token for all its open streams. Returns false, and changes nothing, if the new token's
     /// claims differ in anything but the expiry time.
     pub fn prolong(&self, newer: &Caller) -> bool {
-        let mut newest = self.voucher.claims.lock();
+        let mut newest = self.signer.claims.lock();
         let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(**newest).clone() };
         if is_the_same && newer.claims.expires > newest.expires {
             *newest = newer.claims.clone();
@@ -116,11 +116,11 @@ impl Caller {
 
     /// Returns the headers and claims to forward to hosts for this caller.
     pub fn onward(&self, headers: &HeaderMap) -> Onward {
-        Onward::new(headers, self.voucher.clone())
+        Onward::new(headers, self.signer.clone())
     }
 }
 
-impl Voucher {
+impl ClaimsSigner {
     /// Returns the signed claims header. Hosts accept a signature for one minute, so each attempt is signed again.
     pub fn header(&self) -> (HeaderName, HeaderValue) {
         let text = conclave_auth::claims_header_value(&self.secret, &self.claims.lock(), self.clock.wall());

@@ -40,7 +40,7 @@ type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> +
 /// Prefix of the gRPC-Web content types.
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
-const PREFLIGHT_HOLDS_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// Retry delay suggested to a caller that was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
@@ -82,7 +82,7 @@ impl Edge {
             async move {
                 Ok(match guarded.oneshot(request).await {
                     Ok(reply) => reply.response().await,
-                    Err(error) => turned_away(error),
+                    Err(error) => middleware_error_response(error),
                 })
             }
         }));
@@ -184,7 +184,7 @@ fn for_browsers(
         // The CORS wildcard `*` does not cover the `authorization` header.
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
-        .max_age(PREFLIGHT_HOLDS_FOR);
+        .max_age(PREFLIGHT_MAX_AGE);
     // gRPC-Web appends the trailers to the body, so the body's original length no longer applies.
     let of_unknown_length =
         |response: Response<Body>| response.map(|body| Body::new(StreamBody::new(BodyStream::new(body))));
@@ -192,7 +192,7 @@ fn for_browsers(
 }
 
 /// Converts an error from the middleware, such as load shedding, into a gRPC response.
-fn turned_away(error: tower::BoxError) -> Response<Body> {
+fn middleware_error_response(error: tower::BoxError) -> Response<Body> {
     if error.is::<tower::load_shed::error::Overloaded>() {
         return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into());
     }

@@ -22,7 +22,7 @@ use crate::routing::{LeaderHint, ShardMap};
 use crate::server;
 
 /// Time that a stopping gateway waits for in-flight calls after it has closed its sessions and streams.
-const CLOSING_PATIENCE: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Health check service name for readiness. Reports serving once the gateway has a shard map.
 const READY: &str = "";
 /// Health check service name for liveness. Always reports serving, so that a host outage does not get gateways
@@ -77,7 +77,7 @@ impl Gateway {
             core.streams.close();
             core.sockets.close();
             core.closing.cancel();
-            tokio::time::sleep(CLOSING_PATIENCE).await;
+            tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
         };
         tokio::select! {
             () = server => {}

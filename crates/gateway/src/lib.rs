@@ -6,12 +6,11 @@
 //! persists nothing and makes no decisions about rooms.
 //!
 //! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
-//! sessions. Streams and sessions survive a host failure. All three use [`course`] to pick a host, following the table
+//! sessions. Streams and sessions survive a host failure. All three use [`retry_loop`] to pick a host, following the table
 //! in [`retry`]. Start with [`edge`], where calls come in.
 
 mod auth;
 mod core;
-mod course;
 mod edge;
 mod frames;
 mod gateway;
@@ -24,6 +23,7 @@ mod pool;
 mod reply;
 mod retained;
 mod retry;
+mod retry_loop;
 mod routing;
 mod server;
 mod session;

@@ -5,20 +5,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Long-lived requests may use only the budget divided by this number, so that there is always room for short-lived
 /// frames.
-const STANDING_PART: usize = 2;
+const LONG_LIVED_DIVISOR: usize = 2;
 
 /// A byte budget shared by sessions and server streams. Each user must release the bytes that it reserved.
 #[derive(Debug)]
 pub struct RetainedBudget {
     used: AtomicUsize,
     /// The part of `used` that is held for the lifetime of a stream.
-    standing: AtomicUsize,
+    long_lived: AtomicUsize,
     limit: usize,
 }
 
 impl RetainedBudget {
     pub fn new(limit_bytes: usize) -> Arc<Self> {
-        Arc::new(RetainedBudget { used: AtomicUsize::new(0), standing: AtomicUsize::new(0), limit: limit_bytes })
+        Arc::new(RetainedBudget { used: AtomicUsize::new(0), long_lived: AtomicUsize::new(0), limit: limit_bytes })
     }
 
     pub fn has_room(&self) -> bool {
@@ -30,26 +30,26 @@ impl RetainedBudget {
         self.used.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub fn give_back(&self, bytes: usize) {
+    pub fn release(&self, bytes: usize) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// Reserves bytes for the lifetime of a stream. Returns false if they do not fit.
     #[must_use]
-    pub fn take_standing(&self, bytes: usize) -> bool {
-        let before = self.standing.fetch_add(bytes, Ordering::Relaxed);
-        let fits = before.saturating_add(bytes) <= self.limit / STANDING_PART;
+    pub fn reserve_long_lived(&self, bytes: usize) -> bool {
+        let before = self.long_lived.fetch_add(bytes, Ordering::Relaxed);
+        let fits = before.saturating_add(bytes) <= self.limit / LONG_LIVED_DIVISOR;
         if fits {
             self.take(bytes);
         } else {
-            self.standing.fetch_sub(bytes, Ordering::Relaxed);
+            self.long_lived.fetch_sub(bytes, Ordering::Relaxed);
         }
         fits
     }
 
-    pub fn give_back_standing(&self, bytes: usize) {
-        self.standing.fetch_sub(bytes, Ordering::Relaxed);
-        self.give_back(bytes);
+    pub fn release_long_lived(&self, bytes: usize) {
+        self.long_lived.fetch_sub(bytes, Ordering::Relaxed);
+        self.release(bytes);
     }
 
     /// Returns the number of bytes currently reserved.
@@ -65,15 +65,15 @@ mod tests {
     #[test]
     fn long_lived_requests_use_at_most_half_of_the_budget() {
         let budget = RetainedBudget::new(100);
-        assert!(budget.take_standing(30));
+        assert!(budget.reserve_long_lived(30));
         budget.take(60);
-        assert!(budget.take_standing(20), "whatever comes and goes");
-        assert!(!budget.take_standing(1));
+        assert!(budget.reserve_long_lived(20), "whatever comes and goes");
+        assert!(!budget.reserve_long_lived(1));
         assert!(!budget.has_room());
-        budget.give_back(60);
+        budget.release(60);
         assert!(budget.has_room(), "half is left");
-        budget.give_back_standing(20);
-        assert!(budget.take_standing(1));
+        budget.release_long_lived(20);
+        assert!(budget.reserve_long_lived(1));
         assert_eq!(budget.used_bytes(), 31);
     }
 }

@@ -54,9 +54,9 @@ impl From<&Status> for Refusal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repeat {
     /// Safe to resend: a read, or a write with a request id or a session sequence number.
-    Recognised,
+    Idempotent,
     /// Unsafe to resend: the write could be applied twice.
-    Blind,
+    NonIdempotent,
 }
 
 /// The action to take after a failed attempt.
@@ -80,7 +80,7 @@ pub enum Next {
 
 impl Failure {
     /// True if the call may have taken effect despite this failure.
-    pub fn leaves_doubt(&self) -> bool {
+    pub fn may_have_taken_effect(&self) -> bool {
         match self {
             Failure::NotSent => false,
             Failure::Cut => true,
@@ -94,7 +94,7 @@ impl Failure {
 
 /// True if a host may return this status before it checks for a duplicate request. Such a status does not reveal
 /// whether an earlier attempt took effect.
-pub fn precedes_recognition(status: &Status) -> bool {
+pub fn precedes_deduplication(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
 }
@@ -106,8 +106,8 @@ const OVERLOADED_WAIT: Duration = Duration::from_millis(100);
 pub fn next(failure: &Failure, repeat: Repeat) -> Next {
     match (failure, repeat) {
         (Failure::NotSent, _) => Next::ProbeAnother,
-        (Failure::Cut, Repeat::Recognised) => Next::ProbeAnother,
-        (Failure::Cut, Repeat::Blind) => Next::Unknown,
+        (Failure::Cut, Repeat::Idempotent) => Next::ProbeAnother,
+        (Failure::Cut, Repeat::NonIdempotent) => Next::Unknown,
         (Failure::Refused(refusal), _) => after_refusal(refusal, repeat),
     }
 }
@@ -119,7 +119,7 @@ fn after_refusal(refusal: &Refusal, repeat: Repeat) -> Next {
         Some(ErrorReason::NoLeader | ErrorReason::Draining) => Next::WaitForLeader,
         Some(ErrorReason::StaleEpoch) => Next::AwaitTable,
         Some(ErrorReason::Overloaded) => Next::After(refusal.retry_after.unwrap_or(OVERLOADED_WAIT)),
-        Some(ErrorReason::OutcomeUnknown) if repeat == Repeat::Recognised => Next::WaitForLeader,
+        Some(ErrorReason::OutcomeUnknown) if repeat == Repeat::Idempotent => Next::WaitForLeader,
         Some(_) => Next::Pass,
         // A status without a Conclave reason comes from a proxy or the transport, not from the host.
         None if refusal.code == Code::Unavailable => next(&Failure::Cut, repeat),
@@ -161,26 +161,26 @@ mod tests {
             (refused(Code::Unimplemented, None), Next::Pass, Next::Pass),
         ];
         for (failure, recognised, blind) in rows {
-            assert_eq!(next(&failure, Repeat::Recognised), recognised, "{failure:?}, recognised");
-            assert_eq!(next(&failure, Repeat::Blind), blind, "{failure:?}, blind");
+            assert_eq!(next(&failure, Repeat::Idempotent), recognised, "{failure:?}, recognised");
+            assert_eq!(next(&failure, Repeat::NonIdempotent), blind, "{failure:?}, blind");
         }
     }
 
     #[test]
     fn call_that_failed_after_sending_may_have_taken_effect() {
-        assert!(Failure::Cut.leaves_doubt());
-        assert!(refused(Code::Unavailable, None).leaves_doubt());
-        assert!(refused(Code::Unavailable, Some(ErrorReason::OutcomeUnknown)).leaves_doubt());
-        assert!(!Failure::NotSent.leaves_doubt());
-        assert!(!refused(Code::Unavailable, Some(ErrorReason::NotLeader)).leaves_doubt());
-        assert!(!refused(Code::ResourceExhausted, Some(ErrorReason::Overloaded)).leaves_doubt());
+        assert!(Failure::Cut.may_have_taken_effect());
+        assert!(refused(Code::Unavailable, None).may_have_taken_effect());
+        assert!(refused(Code::Unavailable, Some(ErrorReason::OutcomeUnknown)).may_have_taken_effect());
+        assert!(!Failure::NotSent.may_have_taken_effect());
+        assert!(!refused(Code::Unavailable, Some(ErrorReason::NotLeader)).may_have_taken_effect());
+        assert!(!refused(Code::ResourceExhausted, Some(ErrorReason::Overloaded)).may_have_taken_effect());
     }
 
     #[test]
     fn expired_token_error_does_not_reveal_an_earlier_attempts_outcome() {
-        assert!(precedes_recognition(&ApiError::token_expired().into()));
-        assert!(precedes_recognition(&ApiError::overloaded(Duration::ZERO).into()));
-        assert!(!precedes_recognition(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
+        assert!(precedes_deduplication(&ApiError::token_expired().into()));
+        assert!(precedes_deduplication(&ApiError::overloaded(Duration::ZERO).into()));
+        assert!(!precedes_deduplication(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
     }
 
     #[test]
@@ -188,14 +188,14 @@ mod tests {
         let status = Status::from(ApiError::not_leader(Some("127.0.0.1:7000"), 4));
         let refusal = Refusal::from(&status);
         assert_eq!(refusal.leader, Some(NamedLeader { name: "127.0.0.1:7000".to_owned(), term: 4 }));
-        assert_eq!(next(&Failure::Refused(refusal), Repeat::Blind), Next::Follow);
+        assert_eq!(next(&Failure::Refused(refusal), Repeat::NonIdempotent), Next::Follow);
         let nameless = Refusal::from(&Status::from(ApiError::not_leader(None, 4)));
-        assert_eq!(next(&Failure::Refused(nameless), Repeat::Blind), Next::WaitForLeader);
+        assert_eq!(next(&Failure::Refused(nameless), Repeat::NonIdempotent), Next::WaitForLeader);
     }
 
     #[test]
     fn retry_uses_the_delay_requested_by_the_host() {
         let refusal = Refusal::from(&Status::from(ApiError::overloaded(Duration::from_secs(2))));
-        assert_eq!(next(&Failure::Refused(refusal), Repeat::Recognised), Next::After(Duration::from_secs(2)));
+        assert_eq!(next(&Failure::Refused(refusal), Repeat::Idempotent), Next::After(Duration::from_secs(2)));
     }
 }

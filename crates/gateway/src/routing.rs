@@ -145,7 +145,7 @@ impl Router {
 
     /// Waits until a new leader of the shard announces that it is serving. Leaders announce this immediately, so calls
     /// that wait for an election resume without delay.
-    pub async fn news_of_leader(&self, shard: ShardId) {
+    pub async fn new_leader_serving(&self, shard: ShardId) {
         let mut news = self.news.subscribe();
         let before = self.known(shard);
         loop {
@@ -293,13 +293,13 @@ mod tests {
     fn waiters_wake_only_when_the_leader_announces_itself() {
         let (router, _) = router();
         let hint = LeaderHint { node: node(3), term: 5 };
-        let mut news = std::pin::pin!(router.news_of_leader(SHARD));
+        let mut news = std::pin::pin!(router.new_leader_serving(SHARD));
         assert_eq!(told(&mut news), None);
         router.hear(SHARD, hint);
         assert_eq!(told(&mut news), None, "it may not answer yet");
         assert_eq!(asked(router.first(SHARD)), 3, "whoever asks now asks there");
         assert_eq!(router.serving(SHARD), None);
-        let mut later = std::pin::pin!(router.news_of_leader(SHARD));
+        let mut later = std::pin::pin!(router.new_leader_serving(SHARD));
         assert_eq!(told(&mut later), None);
         router.learn(SHARD, hint);
         assert_eq!((told(&mut news), told(&mut later)), (Some(()), Some(())));

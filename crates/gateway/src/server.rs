@@ -26,7 +26,7 @@ use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 /// receives.
 const MAX_STREAMS: u32 = 4_096;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
-const HEAD_WITHIN: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the HTTP/2 connection preface. A shorter HTTP/1 request is answered long before the timeout.
 const PREFACE_BYTES: usize = 24;
 /// Pause after a failed `accept`. Errors such as "too many open files" persist, so retrying at once would waste CPU.
@@ -123,7 +123,7 @@ async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
 
 /// Completes only if the connection has not sent its first bytes in time. hyper itself would wait for them forever.
 async fn silence(heard: &AtomicUsize) {
-    tokio::time::sleep(HEAD_WITHIN).await;
+    tokio::time::sleep(HEADER_TIMEOUT).await;
     if heard.load(Ordering::Relaxed) >= PREFACE_BYTES {
         std::future::pending().await
     }
@@ -140,7 +140,7 @@ fn builder() -> Builder<TokioExecutor> {
         .max_concurrent_streams(MAX_STREAMS)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT);
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_WITHIN);
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     builder
 }
 
@@ -209,9 +209,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn connection_without_a_complete_request_is_closed_after_the_timeout() {
         let rows = [
-            ("", HEAD_WITHIN),
-            ("PRI * HTTP/2.0\r\n", HEAD_WITHIN),
-            ("GET / HTTP/1.1\r\nhost: a\r\n", HEAD_WITHIN),
+            ("", HEADER_TIMEOUT),
+            ("PRI * HTTP/2.0\r\n", HEADER_TIMEOUT),
+            ("GET / HTTP/1.1\r\nhost: a\r\n", HEADER_TIMEOUT),
             ("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", ANSWERED_AFTER),
         ];
         for (said, expected) in rows {

@@ -10,7 +10,7 @@
 //!              └──────────────► ended ◄───────────────────┘
 //! ```
 //!
-//! [`ledger`] keeps the unanswered frames, [`standing`] keeps the active subscriptions and participant, [`attach`]
+//! [`ledger`] keeps the unanswered frames, [`active_requests`] keeps the active subscriptions and participant, [`attach`]
 //! finds the leader and sends Hello, and [`relay`] forwards frames in both directions. While attaching, the gateway
 //! does not read from the client, which sees a pause. Frames are forwarded as raw bytes, in batches.
 //!
@@ -18,10 +18,10 @@
 //! by the time already waited. Only the client sets `acknowledged`; the gateway never does. A bare acknowledgement or a
 //! ping that was in flight during a failover is not resent, because the next frame supersedes it.
 
+mod active_requests;
 mod attach;
 mod ledger;
 mod relay;
-mod standing;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,16 +48,16 @@ use crate::wire::{self, Onward, Part, Read};
 
 pub use attach::MAX_HOST_FRAME_BYTES;
 
+use active_requests::ActiveRequests;
 use attach::Attaching;
 use ledger::Ledger;
 use relay::Relay;
-use standing::Standing;
 
 pub const CONNECT_PATH: &str = "/conclave.v1.SessionService/Connect";
 /// Name of the trailer that carries the newest resume token when a resumable stream ends.
 pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
 /// Range of the random reconnect delay that clients get when the gateway shuts down.
-pub const COME_BACK_WITHIN_MS: std::ops::Range<u64> = 0..500;
+pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
 /// Opens the client's stream and serves it in a task of its own, owned by the gateway.
 ///
@@ -132,7 +132,7 @@ struct Session {
     /// True after a failover, when a host may answer a frame for the second time.
     repeated: bool,
     ledger: Ledger,
-    standing: Standing,
+    active_requests: ActiveRequests,
     levels: Arc<Levels>,
     instruments: Arc<GatewayInstruments>,
 }
@@ -168,10 +168,10 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
     let token = session.and_then(|session| session.resume_token);
     let parts = match end {
         End::ClientGone => return,
-        End::Status(status) => vec![last_word(status, token)],
+        End::Status(status) => vec![final_status(status, token)],
         End::Closing => {
-            let wait = core.jitter.duration_ms(COME_BACK_WITHIN_MS);
-            vec![Part::Data(go_away(wait)), last_word(ApiError::draining().into(), token)]
+            let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
+            vec![Part::Data(go_away(wait)), final_status(ApiError::draining().into(), token)]
         }
     };
     for part in parts {
@@ -245,14 +245,14 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
         resume_token: None,
         repeated: false,
         ledger: Ledger::new(hello.sent_sequence, core.retained.clone()),
-        standing: Standing::new(core.retained.clone()),
+        active_requests: ActiveRequests::new(core.retained.clone()),
         levels: core.levels.clone(),
         instruments: core.instruments.clone(),
     };
     Ok((session, rest))
 }
 
-fn last_word(mut status: Status, token: Option<Bytes>) -> Part {
+fn final_status(mut status: Status, token: Option<Bytes>) -> Part {
     // The client can also resume after UNAUTHENTICATED, with a new participant token.
     if let (Code::Unavailable | Code::Unauthenticated, Some(token)) = (status.code(), token) {
         status.metadata_mut().insert_bin(RESUME_TOKEN_TRAILER, MetadataValue::from_bytes(&token));

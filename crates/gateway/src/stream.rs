@@ -36,13 +36,13 @@ use tonic::{Code, Status};
 
 use crate::auth::Caller;
 use crate::core::Core;
-use crate::course::{Course, Failed, STREAM_PATIENCE};
 use crate::frames::{Deframer, Run, framed, prefixed};
 use crate::pool::StreamGuard;
 use crate::reply::{PendingStream, Reply};
 use crate::retained::RetainedBudget;
+use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
-use crate::session::{COME_BACK_WITHIN_MS, MAX_HOST_FRAME_BYTES};
+use crate::session::{MAX_HOST_FRAME_BYTES, RECONNECT_DELAY_MS};
 use crate::unary;
 use crate::wire::{self, Onward, Part, Read};
 
@@ -74,11 +74,11 @@ async fn serve(
     refuse: oneshot::Sender<Status>,
 ) {
     let (mut refuse, mut asked) = (Some(refuse), None);
-    let last_word = tokio::select! {
+    let final_status = tokio::select! {
         biased;
         () = to_client.closed() => Status::cancelled(CLIENT_GONE),
         () = core.closing.cancelled() => {
-            let wait = core.jitter.duration_ms(COME_BACK_WITHIN_MS);
+            let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
             ApiError::draining().retry_after(wait).into()
         }
         () = caller.token_ended() => ApiError::token_expired().into(),
@@ -89,8 +89,8 @@ async fn serve(
     }
     // Both fail only when the client has gone.
     let _ = match refuse {
-        Some(refuse) => refuse.send(last_word).is_ok(),
-        None => to_client.send(Part::Trailers(wire::trailers(&last_word))).await.is_ok(),
+        Some(refuse) => refuse.send(final_status).is_ok(),
+        None => to_client.send(Part::Trailers(wire::trailers(&final_status))).await.is_ok(),
     };
 }
 
@@ -103,22 +103,22 @@ async fn drive<'a>(
     method: &'static Method,
     body: Body,
     to_client: &mpsc::Sender<Part>,
-    (refuse, asked): (&mut Option<oneshot::Sender<Status>>, &mut Option<Asked<'a>>),
+    (refuse, asked): (&mut Option<oneshot::Sender<Status>>, &mut Option<StreamCall<'a>>),
 ) -> Status {
-    let asked = match Asked::collect(core, caller, onward, method, body).await {
+    let asked = match StreamCall::collect(core, caller, onward, method, body).await {
         Ok(collected) => asked.insert(collected),
         Err(status) => return status,
     };
-    let mut course = Course::new(core, asked.shard, STREAM_PATIENCE);
+    let mut retry_loop = RetryLoop::new(core, asked.shard, STREAM_RETRY_TIMEOUT);
     let mut failed = None;
     loop {
-        let opened = match course.open(failed.take(), |host| asked.attempt(host)).await {
+        let opened = match retry_loop.open(failed.take(), |host| asked.attempt(host)).await {
             Ok(opened) => opened,
             Err(status) => return status,
         };
         *refuse = None;
         let host = opened.host.clone();
-        let (taken, stopped) = asked.hand_on(opened, &course, to_client).await;
+        let (taken, stopped) = asked.forward_elements(opened, &retry_loop, to_client).await;
         match stopped {
             Stopped::Ended(status) => return status,
             Stopped::Lost(lost) => {
@@ -126,7 +126,7 @@ async fn drive<'a>(
                 // Reset the retry timeout only after progress, so that a host which accepts streams and drops them at
                 // once cannot cause endless retries.
                 if taken == Taken::Elements {
-                    course = Course::after(core, asked.shard, STREAM_PATIENCE, host);
+                    retry_loop = RetryLoop::after(core, asked.shard, STREAM_RETRY_TIMEOUT, host);
                 }
                 failed = Some(lost);
             }
@@ -156,7 +156,7 @@ enum Stopped {
 }
 
 /// The client's request and the progress of its stream.
-struct Asked<'a> {
+struct StreamCall<'a> {
     core: &'a Core,
     onward: &'a Onward,
     method: &'static Method,
@@ -166,7 +166,7 @@ struct Asked<'a> {
     revision: u64,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> StreamCall<'a> {
     async fn collect(
         core: &'a Core,
         caller: &Caller,
@@ -179,7 +179,7 @@ impl<'a> Asked<'a> {
         let room = unary::room_of(resource)?;
         let request = Request::keep(request.single(), core.retained.clone())?;
         let shard = unary::shard_of(core, caller, &room).await?;
-        Ok(Asked { core, onward, method, shard, request, revision: 0 })
+        Ok(StreamCall { core, onward, method, shard, request, revision: 0 })
     }
 
     async fn attempt(&self, host: ShardHost) -> Result<Opened, Failed> {
@@ -206,7 +206,7 @@ impl<'a> Asked<'a> {
 
     /// Reports to the host that the client disconnected.
     async fn report_disconnect(&self, caller: &Caller) {
-        let Asked { core, onward, shard, request, .. } = self;
+        let StreamCall { core, onward, shard, request, .. } = self;
         let call = unary::Call { core, caller, path: REPORT_DISCONNECT, onward: (*onward).clone(), deadline: None };
         if let Err(status) = call.to_shard(*shard, prefixed(&request.message)).await {
             tracing::debug!(code = ?status.code(), "disconnect of a consumer not reported; a crash will not count as an attempt");
@@ -214,10 +214,10 @@ impl<'a> Asked<'a> {
     }
 
     /// Forwards elements until the stream stops, or until another host is known to lead the shard.
-    async fn hand_on(
+    async fn forward_elements(
         &mut self,
         mut opened: Opened,
-        course: &Course<'_>,
+        retry_loop: &RetryLoop<'_>,
         to_client: &mpsc::Sender<Part>,
     ) -> (Taken, Stopped) {
         let mut led_elsewhere = pin!(self.core.router.led_elsewhere(self.shard, opened.host.node));
@@ -245,7 +245,7 @@ impl<'a> Asked<'a> {
             };
             for run in runs.into_iter().filter(|run| !run.is_empty()) {
                 if taken == Taken::Nothing {
-                    course.succeeded();
+                    retry_loop.succeeded();
                     taken = Taken::Elements;
                 }
                 if let Err(status) = self.note(&run) {
@@ -310,7 +310,7 @@ struct Request {
 
 impl Request {
     fn keep(message: &[u8], budget: Arc<RetainedBudget>) -> Result<Self, Status> {
-        if !budget.take_standing(message.len()) {
+        if !budget.reserve_long_lived(message.len()) {
             return Err(ApiError::overloaded(OVERLOADED_FOR).into());
         }
         Ok(Request { message: Bytes::copy_from_slice(message), budget })
@@ -319,6 +319,6 @@ impl Request {
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.budget.give_back_standing(self.message.len());
+        self.budget.release_long_lived(self.message.len());
     }
 }

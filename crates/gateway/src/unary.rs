@@ -21,14 +21,14 @@ use tower::retry::budget::Budget;
 
 use crate::auth::Caller;
 use crate::core::Core;
-use crate::course::{Course, Failed, Verdict};
 use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
-use crate::retry::{Repeat, precedes_recognition};
+use crate::retry::{Repeat, precedes_deduplication};
+use crate::retry_loop::{Failed, RetryLoop, Verdict};
 use crate::routing::ShardHost;
 use crate::wire::{self, Onward, Read};
 
 /// Retry timeout for a call without a deadline. Longer than any election takes.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a response that is buffered in memory. Hosts keep responses within the 4 MiB that gRPC clients
 /// accept by default.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
@@ -79,18 +79,18 @@ impl<'a> Call<'a> {
         let is_write = method.request_id_field.is_some();
         let is_known = method.request_id_field.is_none_or(|field| has_request_id(message, field))
             && !method.at_most_once_field.is_some_and(|field| is_true(message, field));
-        let repeat = if is_known { Repeat::Recognised } else { Repeat::Blind };
+        let repeat = if is_known { Repeat::Idempotent } else { Repeat::NonIdempotent };
         let shard = shard_of(self.core, self.caller, &room).await?;
-        let answer = self.course_to(shard, request.into_bytes(), repeat, is_write).await;
+        let answer = self.forward_with_retries(shard, request.into_bytes(), repeat, is_write).await;
         answer.map_err(|status| disable_unsafe_retry(status, repeat))
     }
 
     /// Forwards a read to a shard's leader, retrying according to the retry table.
     pub async fn to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
-        self.course_to(shard, request, Repeat::Recognised, false).await
+        self.forward_with_retries(shard, request, Repeat::Idempotent, false).await
     }
 
-    async fn course_to(
+    async fn forward_with_retries(
         &self,
         shard: ShardId,
         request: Bytes,
@@ -98,30 +98,31 @@ impl<'a> Call<'a> {
         is_write: bool,
     ) -> Result<Answer, Status> {
         self.core.retries.deposit();
-        let patience = self.deadline.map_or(PATIENCE, |deadline| deadline.saturating_sub(self.core.clock.monotonic()));
-        let mut course = Course::new(self.core, shard, patience);
+        let retry_timeout =
+            self.deadline.map_or(RETRY_TIMEOUT, |deadline| deadline.saturating_sub(self.core.clock.monotonic()));
+        let mut retry_loop = RetryLoop::new(self.core, shard, retry_timeout);
         // True once an attempt has failed with an unknown outcome.
         let mut in_doubt = false;
         loop {
-            let host = course.target().map_err(|_| Status::from(ApiError::no_leader()))?;
+            let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             let failed = match self.within_deadline(self.attempt_while_led(shard, &host, request.clone(), repeat)).await
             {
                 None => return Err(late(repeat)),
                 Some(Ok(answer)) => {
-                    course.succeeded();
+                    retry_loop.succeeded();
                     return Ok(answer);
                 }
                 Some(Err(failed)) => failed,
             };
-            in_doubt |= is_write && failed.failure.leaves_doubt();
-            if let ControlFlow::Break(verdict) = course.failed(failed, repeat).await {
+            in_doubt |= is_write && failed.failure.may_have_taken_effect();
+            if let ControlFlow::Break(verdict) = retry_loop.failed(failed, repeat).await {
                 return Err(match verdict {
-                    Verdict::Pass(status) if in_doubt && precedes_recognition(&status) => {
+                    Verdict::Pass(status) if in_doubt && precedes_deduplication(&status) => {
                         ApiError::outcome_unknown().into()
                     }
                     Verdict::Pass(status) => status,
-                    Verdict::NobodyAnswered if !in_doubt => ApiError::no_leader().into(),
-                    Verdict::Unknown | Verdict::NobodyAnswered => ApiError::outcome_unknown().into(),
+                    Verdict::NoHostAnswered if !in_doubt => ApiError::no_leader().into(),
+                    Verdict::Unknown | Verdict::NoHostAnswered => ApiError::outcome_unknown().into(),
                 });
             }
         }
@@ -139,7 +140,7 @@ impl<'a> Call<'a> {
         tokio::select! {
             biased;
             answer = self.attempt(host, request) => answer,
-            (leader, term) = self.core.router.led_elsewhere(shard, host.node), if repeat == Repeat::Recognised => {
+            (leader, term) = self.core.router.led_elsewhere(shard, host.node), if repeat == Repeat::Idempotent => {
                 Err(Failed::deposed(&leader, term))
             }
         }
@@ -222,7 +223,7 @@ pub fn room_of(resource: &str) -> Result<RoomName, Status> {
 /// map.
 pub async fn shard_of(core: &Core, caller: &Caller, room: &RoomName) -> Result<ShardId, Status> {
     if core.router.map().is_none() {
-        let _ = tokio::time::timeout(PATIENCE, core.router.newer_map(None)).await;
+        let _ = tokio::time::timeout(RETRY_TIMEOUT, core.router.newer_map(None)).await;
     }
     core.router.shard_of(caller.project(), room).ok_or_else(|| ApiError::no_leader().into())
 }
@@ -247,8 +248,8 @@ pub fn malformed(why: &'static str) -> Status {
 /// Returns the status for a call whose deadline passed during an attempt.
 fn late(repeat: Repeat) -> Status {
     match repeat {
-        Repeat::Recognised => Status::deadline_exceeded("the deadline passed before an answer came"),
-        Repeat::Blind => ApiError::outcome_unknown().into(),
+        Repeat::Idempotent => Status::deadline_exceeded("the deadline passed before an answer came"),
+        Repeat::NonIdempotent => ApiError::outcome_unknown().into(),
     }
 }
 
@@ -257,7 +258,7 @@ fn late(repeat: Repeat) -> Status {
 fn disable_unsafe_retry(status: Status, repeat: Repeat) -> Status {
     let may_have_happened =
         matches!(reason_of(&status), None | Some(ErrorReason::OutcomeUnknown | ErrorReason::Internal));
-    if repeat == Repeat::Blind && may_have_happened { wire::without_retry(status) } else { status }
+    if repeat == Repeat::NonIdempotent && may_have_happened { wire::without_retry(status) } else { status }
 }
 
 fn message_of(request: &Run) -> Result<&[u8], Status> {
@@ -304,11 +305,11 @@ mod tests {
     #[test]
     fn grpc_retry_is_disabled_where_it_could_write_twice() {
         let rows = [
-            (ApiError::outcome_unknown(), Repeat::Blind, Some("-1")),
-            (ApiError::internal("a host"), Repeat::Blind, Some("-1")),
-            (ApiError::outcome_unknown(), Repeat::Recognised, None),
-            (ApiError::no_leader(), Repeat::Blind, None),
-            (ApiError::overloaded(Duration::from_millis(250)), Repeat::Blind, Some("250")),
+            (ApiError::outcome_unknown(), Repeat::NonIdempotent, Some("-1")),
+            (ApiError::internal("a host"), Repeat::NonIdempotent, Some("-1")),
+            (ApiError::outcome_unknown(), Repeat::Idempotent, None),
+            (ApiError::no_leader(), Repeat::NonIdempotent, None),
+            (ApiError::overloaded(Duration::from_millis(250)), Repeat::NonIdempotent, Some("250")),
         ];
         for (error, repeat, expected) in rows {
             let refused = wire::refused(&disable_unsafe_retry(Status::from(&error), repeat));

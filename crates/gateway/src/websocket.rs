@@ -33,7 +33,7 @@ use crate::core::Core;
 use handshake::{Address, Refused};
 
 /// Timeout from the handshake response until the connection is upgraded.
-const UPGRADE_WITHIN: Duration = Duration::from_secs(10);
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// True if the path is a WebSocket endpoint for editors.
 pub fn is_ours(path: &str) -> bool {
@@ -55,20 +55,20 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
     let (serving, authority) = (core.clone(), authority.clone());
     core.sockets.spawn(async move {
         // The upgrade fails if the client disconnected before it received the handshake response.
-        let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_WITHIN, upgrade).await else { return };
+        let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_TIMEOUT, upgrade).await else { return };
         let socket = socket::Socket::new(TokioIo::new(upgraded));
         authority.keys_known().await;
-        let desk = Desk { core: serving, authority, headers: head.headers };
+        let ctx = SocketContext { core: serving, authority, headers: head.headers };
         match address {
-            Address::YWebsocket(asked) => y_websocket::serve(&desk, asked, socket).await,
-            Address::Hocuspocus { room } => hocuspocus::serve(Arc::new(desk), &room, socket).await,
+            Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,
+            Address::Hocuspocus { room } => hocuspocus::serve(Arc::new(ctx), &room, socket).await,
         }
     });
     answer
 }
 
 /// The shared state and request headers needed to serve one socket.
-struct Desk {
+struct SocketContext {
     core: Arc<Core>,
     authority: Arc<Authority>,
     headers: http::HeaderMap,
@@ -83,7 +83,7 @@ struct Admitted {
     read_only: bool,
 }
 
-impl Desk {
+impl SocketContext {
     /// Validates the room name, document name and token. The host performs the checks that need the room's state.
     fn admit(&self, room: &str, document: &str, token: &str) -> Result<Admitted, Close> {
         let malformed =

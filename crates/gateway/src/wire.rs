@@ -16,7 +16,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 
-use crate::auth::Voucher;
+use crate::auth::ClaimsSigner;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
@@ -71,13 +71,13 @@ pub fn trailers(status: &Status) -> HeaderMap {
 #[derive(Clone)]
 pub struct Onward {
     headers: HeaderMap,
-    voucher: Voucher,
+    signer: ClaimsSigner,
 }
 
 impl Onward {
-    /// Copies the forwarded headers from the caller's request. `voucher` signs the claims that replace the caller's
+    /// Copies the forwarded headers from the caller's request. `signer` signs the claims that replace the caller's
     /// token.
-    pub fn new(caller: &HeaderMap, voucher: Voucher) -> Self {
+    pub fn new(caller: &HeaderMap, signer: ClaimsSigner) -> Self {
         let mut headers = HeaderMap::with_capacity(6);
         headers.insert(TE, HeaderValue::from_static("trailers"));
         headers.insert(CONTENT_TYPE, GRPC);
@@ -86,7 +86,7 @@ impl Onward {
                 headers.insert(name, value.clone());
             }
         }
-        Onward { headers, voucher }
+        Onward { headers, signer }
     }
 
     /// Adds the stream id header, which is the same for every attempt of one client stream.
@@ -103,7 +103,7 @@ impl Onward {
         *request.version_mut() = http::Version::HTTP_2;
         *request.uri_mut() = http::Uri::from_static(path);
         let mut headers = self.headers.clone();
-        let (name, claims) = self.voucher.header();
+        let (name, claims) = self.signer.header();
         headers.insert(name, claims);
         if let Some(timeout) = timeout {
             headers.insert(GRPC_TIMEOUT, timeout_value(timeout));

@@ -76,7 +76,7 @@ pub fn participants_list(claims: &Claims) -> Result<(), Fault> {
 }
 
 pub fn documents(claims: &Claims) -> Result<(), Fault> {
-    need(claims.may_open_some(), "sync")
+    need(claims.may_open_any_document(), "sync")
 }
 
 pub fn document_open(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {

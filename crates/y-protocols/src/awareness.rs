@@ -1,7 +1,7 @@
 //! Implements the y-protocols awareness protocol: presence and cursor states, keyed by client id and ordered by clock.
 //!
 //! A standard editor echoes other clients' states back, as a single-process server expects. Here each editor publishes
-//! only its own clients to the room ([`Shown`]). Other clients' states are remembered ([`Heard`]) to filter out the
+//! only its own clients to the room ([`LocalStates`]). Other clients' states are remembered ([`RemoteStates`]) to filter out the
 //! echo, to answer awareness queries, and to notify the editor when those clients leave.
 
 mod reduce;
@@ -40,7 +40,7 @@ impl Entry {
     }
 
     /// True if this entry supersedes `known`. As in y-protocols, at an equal clock only a removal does.
-    fn is_news(&self, known: Option<&(u64, String)>) -> bool {
+    fn supersedes(&self, known: Option<&(u64, String)>) -> bool {
         known.is_none_or(|(clock, state)| {
             self.clock > *clock || (self.clock == *clock && self.has_gone() && state != GONE)
         })
@@ -79,7 +79,7 @@ fn encode_all(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
 
 /// The awareness states of other clients, tracked by the source that published them.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct RemoteStates {
     /// Clock and state of each client. The state is empty if keeping it would exceed `MAX_KEPT_BYTES`.
     clients: BTreeMap<u64, (u64, String)>,
     /// Total size of the stored states.
@@ -88,7 +88,7 @@ pub struct Heard {
     sources: BTreeMap<u64, Vec<u64>>,
 }
 
-impl Heard {
+impl RemoteStates {
     /// Applies a source's newest awareness payload, which is empty if the source has left. Returns the update for the
     /// editor, if any.
     pub fn hear(&mut self, source: u64, payload: &[u8]) -> Option<Vec<u8>> {
@@ -114,7 +114,7 @@ impl Heard {
             }
         }
         for entry in entries {
-            if entry.is_news(self.clients.get(&entry.client)) {
+            if entry.supersedes(self.clients.get(&entry.client)) {
                 self.keep(&entry);
                 news.insert(entry.client, (entry.clock, entry.state));
             }
@@ -140,7 +140,7 @@ impl Heard {
 
 /// The awareness states of this editor's own clients.
 #[derive(Debug, Default)]
-pub struct Shown {
+pub struct LocalStates {
     clients: BTreeMap<u64, (u64, String)>,
     /// `Some` while an update to the room is in flight, and `Some(true)` if a newer state is waiting.
     telling: Option<bool>,
@@ -159,15 +159,15 @@ enum Reduction {
     Told,
 }
 
-impl Shown {
+impl LocalStates {
     /// Applies an awareness update from the editor, ignoring echoes of other clients. Returns true if the room must be
     /// updated.
-    pub fn take(&mut self, update: &[u8], heard: &Heard) -> Result<bool, MessageError> {
+    pub fn take(&mut self, update: &[u8], heard: &RemoteStates) -> Result<bool, MessageError> {
         let mut changed = false;
         for entry in decode(update)? {
             let known = self.clients.get(&entry.client);
             let own = known.is_some();
-            if !own && (entry.has_gone() || !entry.is_news(heard.clients.get(&entry.client))) {
+            if !own && (entry.has_gone() || !entry.supersedes(heard.clients.get(&entry.client))) {
                 continue;
             }
             // A state resent with the same clock still counts as a heartbeat.
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn remote_states_and_removals_are_sent_to_the_editor_once() {
-        let mut heard = Heard::default();
+        let mut heard = RemoteStates::default();
         assert_eq!(told(heard.hear(1, &update(&[(7, 1, "{}")]))), [(7, 1, "{}".to_owned())]);
         assert_eq!(heard.hear(1, &update(&[(7, 1, "{}")])), None, "told already");
         assert_eq!(told(heard.hear(1, &[])), [(7, 2, "null".to_owned())]);
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn reconnected_client_is_not_removed_when_its_old_source_leaves() {
-        let mut heard = Heard::default();
+        let mut heard = RemoteStates::default();
         heard.hear(1, &update(&[(7, 1, "{}")]));
         assert_eq!(told(heard.hear(2, &update(&[(7, 2, "{}")]))), [(7, 2, "{}".to_owned())]);
         assert_eq!(heard.hear(1, &[]), None, "the old socket's end");
@@ -285,16 +285,16 @@ mod tests {
     /// An editor drops its connection if it reads a number above `MAX_NUMBER`.
     #[test]
     fn awareness_clock_is_not_incremented_beyond_its_maximum() {
-        let mut heard = Heard::default();
+        let mut heard = RemoteStates::default();
         heard.hear(1, &update(&[(7, MAX_NUMBER, "{}")]));
         assert_eq!(told(heard.hear(1, &[])), [(7, MAX_NUMBER, "null".to_owned())]);
     }
 
     #[test]
     fn echoed_remote_states_are_not_published_as_the_editors_own() {
-        let mut heard = Heard::default();
+        let mut heard = RemoteStates::default();
         heard.hear(1, &update(&[(7, 4, "{}")]));
-        let mut shown = Shown::default();
+        let mut shown = LocalStates::default();
         assert_eq!(shown.take(&update(&[(7, 4, "{}")]), &heard), Ok(false));
         assert_eq!(shown.payload(), [] as [u8; 0]);
         assert_eq!(shown.take(&update(&[(7, 4, "{}"), (9, 1, "{}")]), &heard), Ok(true));
@@ -309,8 +309,8 @@ mod tests {
     fn awareness_state_with_a_48_kib_picture_is_not_reduced() {
         let portrait = "x".repeat(48 << 10);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
-        let mut shown = Shown::default();
-        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &Heard::default()), Ok(true));
+        let mut shown = LocalStates::default();
+        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteStates::default()), Ok(true));
         assert_eq!(decode(&shown.payload()).unwrap()[0].state, state);
         assert_eq!(shown.take_reduced(), None);
     }
@@ -320,11 +320,11 @@ mod tests {
         let portrait = "x".repeat(MAX_AWARENESS_BYTES);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let rest = r#"{"user":{"name":"ada"}}"#;
-        let mut shown = Shown::default();
-        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &Heard::default()), Ok(true));
+        let mut shown = LocalStates::default();
+        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 1, rest.to_owned())]);
         assert_eq!(told(shown.take_reduced()), [(7, 2, rest.to_owned())], "newer than what the editor has");
-        assert_eq!(shown.take(&update(&[(7, 3, &state)]), &Heard::default()), Ok(true));
+        assert_eq!(shown.take(&update(&[(7, 3, &state)]), &RemoteStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 3, rest.to_owned())]);
         assert_eq!(shown.take_reduced(), None);
     }
@@ -334,8 +334,8 @@ mod tests {
         let state = format!(r#"{{"name":"ada","portrait":"{}"}}"#, "x".repeat(100));
         let entries: Vec<_> =
             (0..MAX_ENTRIES).map(|client| (MAX_NUMBER - client, MAX_NUMBER, state.as_str())).collect();
-        let mut shown = Shown::default();
-        assert_eq!(shown.take(&update(&entries), &Heard::default()), Ok(true));
+        let mut shown = LocalStates::default();
+        assert_eq!(shown.take(&update(&entries), &RemoteStates::default()), Ok(true));
         assert!(shown.payload().len() <= MAX_AWARENESS_BYTES, "{} bytes", shown.payload().len());
         let all = decode(&shown.payload()).unwrap();
         assert!(all.len() as u64 == MAX_ENTRIES && all.iter().all(|entry| entry.state == r#"{"name":"ada"}"#));
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn remote_awareness_states_are_stored_up_to_a_size_limit() {
-        let mut heard = Heard::default();
+        let mut heard = RemoteStates::default();
         let portrait = format!(r#"{{"portrait":"{}"}}"#, "x".repeat(60 << 10));
         for client in 1..=20 {
             assert!(
@@ -363,9 +363,9 @@ mod tests {
     proptest! {
         #[test]
         fn random_bytes_do_not_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            let mut heard = Heard::default();
+            let mut heard = RemoteStates::default();
             heard.hear(1, &bytes);
-            let _ = Shown::default().take(&bytes, &heard);
+            let _ = LocalStates::default().take(&bytes, &heard);
         }
     }
 }

@@ -48,10 +48,10 @@ use conclave_types::limits::{MAX_AWARENESS_BYTES, MAX_UPDATE_BYTES, MAX_UPDATE_C
 use conclave_types::{Clocks, RequiredClock};
 use tonic::Code;
 
-use crate::awareness::{Heard, Shown};
+use crate::awareness::{LocalStates, RemoteStates};
 use crate::message::EMPTY_UPDATE;
 use crate::{Close, Dialect, Message};
-use news::News;
+use news::OutgoingUpdates;
 use pushes::{Origin, Pushes};
 use refusal::Refusal;
 
@@ -67,7 +67,7 @@ const STATELESS_DOCUMENT: &str = "document";
 const MAX_GATHERED_BYTES: usize = 2 * MAX_UPDATE_CLIENTS;
 /// Maximum number of sync requests that do not yield the missing updates. Normally one is needed, or two after a
 /// rejection.
-const MAX_ASKED: u32 = 8;
+const MAX_SYNC_REQUESTS: u32 = 8;
 
 /// The document to open, and the editor's protocol and permissions.
 #[derive(Debug, Clone)]
@@ -133,9 +133,9 @@ pub struct Editor {
     missing: Vec<RequiredClock>,
     /// Maximum update size, as reported by the host. Lower while some hosts run an older version.
     max_update_bytes: usize,
-    news: News,
-    heard: Heard,
-    shown: Shown,
+    news: OutgoingUpdates,
+    heard: RemoteStates,
+    shown: LocalStates,
 }
 
 impl Editor {
@@ -157,9 +157,9 @@ impl Editor {
             room: Clocks::new(),
             missing: Vec::new(),
             max_update_bytes: MAX_UPDATE_BYTES,
-            news: News::new(),
-            heard: Heard::default(),
-            shown: Shown::default(),
+            news: OutgoingUpdates::new(),
+            heard: RemoteStates::default(),
+            shown: LocalStates::default(),
         };
         out.to_editor.extend(editor.options.dialect.authenticated(editor.options.read_only));
         if matches!(editor.options.dialect, Dialect::Hocuspocus { .. }) {
@@ -193,7 +193,7 @@ impl Editor {
             Message::Awareness(update) => match self.shown.take(update, &self.heard) {
                 Ok(true) => {
                     self.show(out);
-                    self.tell_reduced(out);
+                    self.report_reduced_awareness(out);
                 }
                 Ok(false) => {}
                 Err(error) => out.to_editor.extend(self.options.dialect.refused(&format!("awareness: {error}"))),
@@ -237,7 +237,7 @@ impl Editor {
     pub fn ping(&mut self, out: &mut Outputs) {
         let is_upgraded = self.max_update_bytes == MAX_UPDATE_BYTES;
         self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
-        self.ask_once_more(out);
+        self.retry_refused(out);
         let acknowledged = self.pushes.acknowledge();
         out.to_room.push(ClientFrame { acknowledged, body: Some(Request::Ping(Ping {})), ..Default::default() });
         if self.options.dialect == Dialect::YWebsocket {
@@ -248,7 +248,7 @@ impl Editor {
 
     /// True if the updates queued for the editor are so large that [`settle`](Self::settle) may take a tenth of a
     /// second.
-    pub fn has_much_to_tell(&self) -> bool {
+    pub fn has_large_outgoing_update(&self) -> bool {
         self.news.is_large()
     }
 
@@ -256,7 +256,7 @@ impl Editor {
     /// batch of input.
     pub fn settle(&mut self, out: &mut Outputs) {
         self.push_typed(out);
-        self.tell_updates(out);
+        self.send_updates(out);
         if self.pushes.owes_acknowledgement() {
             let acknowledged = self.pushes.acknowledge();
             out.to_room.push(ClientFrame { acknowledged, ..Default::default() });
@@ -290,7 +290,7 @@ impl Editor {
     /// Sends sync step 1 to request the updates that the room is missing.
     fn ask(&mut self, out: &mut Outputs) {
         self.times_asked += 1;
-        if self.times_asked > MAX_ASKED {
+        if self.times_asked > MAX_SYNC_REQUESTS {
             out.close = Some(Close::new(Close::TRY_AGAIN, "the updates build on some that were not sent"));
             return;
         }
@@ -299,7 +299,7 @@ impl Editor {
     }
 
     /// Requests the rejected updates again if a retry is due.
-    fn ask_once_more(&mut self, out: &mut Outputs) {
+    fn retry_refused(&mut self, out: &mut Outputs) {
         // If a step 1 is already outstanding, its answer will include the rejected updates.
         if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_turn) {
             self.times_asked = 0;
@@ -346,7 +346,7 @@ impl Editor {
             Some(Kind::DocumentUpdate(update)) => self.news.take(update),
             Some(Kind::DocumentAwareness(awareness)) => {
                 // Send pending updates first, because a cursor may refer to their text.
-                self.tell_updates(out);
+                self.send_updates(out);
                 let news = self.heard.hear(awareness.source, &awareness.payload);
                 out.to_editor.extend(news.map(|news| self.options.dialect.awareness(&news)));
             }
@@ -363,7 +363,7 @@ impl Editor {
         }
     }
 
-    fn tell_updates(&mut self, out: &mut Outputs) {
+    fn send_updates(&mut self, out: &mut Outputs) {
         let updates = self.news.tell();
         out.to_editor.extend(updates.iter().map(|update| self.options.dialect.update(update)));
         if self.phase == Phase::Live {
@@ -384,7 +384,7 @@ impl Editor {
     }
 
     fn take_live(&mut self, live: Live, out: &mut Outputs) {
-        self.tell_updates(out);
+        self.send_updates(out);
         // Merge by maximum, because a later `Live` may predate pushes that were confirmed since.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
             let known = self.room.entry(client).or_default();
@@ -414,7 +414,7 @@ impl Editor {
     }
 
     /// Notifies the editor that its awareness state was reduced to fit the size limit.
-    fn tell_reduced(&mut self, out: &mut Outputs) {
+    fn report_reduced_awareness(&mut self, out: &mut Outputs) {
         if let Some(reduced) = self.shown.take_reduced() {
             let reason = format!("awareness over {MAX_AWARENESS_BYTES} bytes is shown without its largest values");
             out.to_editor.extend(self.options.dialect.refused(&reason));

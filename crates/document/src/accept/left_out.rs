@@ -4,7 +4,7 @@ use std::fmt;
 
 use conclave_types::{AddedClocks, YjsClient};
 
-use super::foundations::Flawed;
+use super::dependencies::Unstorable;
 use crate::admission::UpdateError;
 use crate::places::MAX_NESTED_TYPES;
 use crate::split::part::TooLarge;
@@ -71,7 +71,7 @@ fn shortened(name: &str) -> String {
 }
 
 /// Finds the root type that contains an element of an update.
-pub struct Finder<'a> {
+pub struct RootFinder<'a> {
     update: &'a [u8],
     /// The update's blocks, sorted by client and clock. Built on first use.
     places: Option<Vec<Known>>,
@@ -88,12 +88,12 @@ struct Known {
 /// beyond this limit.
 const MAX_STEPS: usize = 1 << 20;
 
-impl<'a> Finder<'a> {
+impl<'a> RootFinder<'a> {
     pub fn new(update: &'a [u8]) -> Self {
         Self { update, places: None, steps: 0 }
     }
 
-    pub fn flawed(&mut self, Flawed { clocks, content, reason }: Flawed<'_>) -> LeftOut {
+    pub fn flawed(&mut self, Unstorable { clocks, content, reason }: Unstorable<'_>) -> LeftOut {
         self.left_out(clocks, content, reason)
     }
 

@@ -29,7 +29,7 @@ pub const MAX_PATCH_OPERATIONS: usize = 1_000;
 /// Maximum length of an array in a patch value. Inserting each element scans all earlier elements.
 const MAX_ARRAY_ELEMENTS: usize = 10_000;
 /// Number of array elements that cost as much as one operation.
-const ELEMENTS_OF_AN_OPERATION: usize = 16;
+const ELEMENTS_PER_OPERATION: usize = 16;
 
 /// A list of operations that are applied in order and atomically.
 #[derive(Debug, Clone, PartialEq)]
@@ -72,21 +72,21 @@ impl Patch {
             Step::Add { value, .. } | Step::Replace { value, .. } => elements(value),
             _ => 0,
         };
-        self.0.len() + self.0.iter().map(elements).sum::<usize>() / ELEMENTS_OF_AN_OPERATION
+        self.0.len() + self.0.iter().map(elements).sum::<usize>() / ELEMENTS_PER_OPERATION
     }
 
     /// Applies the patch to the document that was loaded from `stored`.
     pub(super) fn apply(&self, txn: &mut TransactionMut<'_>, stored: &[&[u8]]) -> Result<(), ChangeError> {
-        let mut doing = Doing { txn, stored, budget: Budget(MAX_UPDATE_BYTES), kinds: HashMap::new(), number: 0 };
+        let mut patcher = Patcher { txn, stored, budget: Budget(MAX_UPDATE_BYTES), kinds: HashMap::new(), number: 0 };
         for (number, step) in self.0.iter().enumerate() {
-            doing.number = number;
-            doing.step(step)?;
+            patcher.number = number;
+            patcher.step(step)?;
         }
         Ok(())
     }
 }
 
-struct Doing<'a, 'b> {
+struct Patcher<'a, 'b> {
     txn: &'a mut TransactionMut<'b>,
     /// Updates that the document was loaded from.
     stored: &'a [&'a [u8]],
@@ -102,7 +102,7 @@ type Done<T = ()> = Result<T, ChangeError>;
 
 const OVER_BUDGET: ChangeError = ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 };
 
-impl Doing<'_, '_> {
+impl Patcher<'_, '_> {
     fn step(&mut self, step: &Step) -> Done {
         match step {
             Step::Add { path, value } => self.add(path, value, None),
@@ -199,7 +199,7 @@ impl Doing<'_, '_> {
             Place::Root(_) => None,
             _ => {
                 let found = self.find("from", &place)?;
-                self.budget.spend_hidden(&found, self.txn).ok_or(OVER_BUDGET)?;
+                self.budget.spend_formats_and_embeds(&found, self.txn).ok_or(OVER_BUDGET)?;
                 Some(copied(&found, self.txn))
             }
         };
@@ -267,21 +267,21 @@ impl Doing<'_, '_> {
 
     fn set_entry(&mut self, map: &MapRef, key: &str, value: &Value) {
         let present = map.get(self.txn, key);
-        if !present.is_some_and(|present| self.is_or_becomes(present, value)) {
+        if !present.is_some_and(|present| self.try_update_in_place(present, value)) {
             map.insert(self.txn, key, kept(value));
         }
     }
 
     fn set_element(&mut self, array: &ArrayRef, at: u32, value: &Value) {
         let present = array.get(self.txn, at);
-        if !present.is_some_and(|present| self.is_or_becomes(present, value)) {
+        if !present.is_some_and(|present| self.try_update_in_place(present, value)) {
             array.remove(self.txn, at);
             array.insert(self.txn, at, kept(value));
         }
     }
 
     /// True if `present` already equals `value`, or was edited in place to equal it.
-    fn is_or_becomes(&mut self, present: Out, value: &Value) -> bool {
+    fn try_update_in_place(&mut self, present: Out, value: &Value) -> bool {
         let shape = Shape::of(&present);
         same(&view::value(present, self.txn), value) || self.change_inside(&shape, value)
     }

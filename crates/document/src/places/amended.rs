@@ -11,7 +11,7 @@ use crate::structure::{Block, Id, moved};
 
 /// The correction to apply to a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum Correction {
     /// The block is unchanged.
     Stays,
     Collected,
@@ -33,16 +33,16 @@ pub struct Amended {
 }
 
 impl Amended {
-    pub fn add(&mut self, update: &[u8], block: &Block, fate: Fate) -> Result<(), UpdateError> {
+    pub fn add(&mut self, update: &[u8], block: &Block, correction: Correction) -> Result<(), UpdateError> {
         self.end = block.bytes.1.max(self.end);
-        let bytes = match fate {
-            Fate::Stays => return Ok(()),
-            Fate::Collected => {
+        let bytes = match correction {
+            Correction::Stays => return Ok(()),
+            Correction::Collected => {
                 let mut bytes = vec![0];
                 write_number(&mut bytes, block.len);
                 bytes
             }
-            Fate::Beside { left, right } => moved(update, block, left, right)?,
+            Correction::Beside { left, right } => moved(update, block, left, right)?,
         };
         self.blocks.push((block.bytes, bytes));
         Ok(())

@@ -64,7 +64,7 @@ impl Runs {
     }
 
     /// Deletes `len` units at position `at`, and passes each deleted clock range to the callback.
-    pub fn delete(&mut self, at: u32, len: u32, mut tell: impl FnMut(u64, u64)) {
+    pub fn delete(&mut self, at: u32, len: u32, mut visit: impl FnMut(u64, u64)) {
         let (mut chunk, mut run) = if at == 0 { (0, 0) } else { self.split_after(at) };
         let mut left = len;
         while left > 0 {
@@ -82,7 +82,7 @@ impl Runs {
             let Chunk { runs, len } = &mut self.chunks[chunk];
             let deleted = &mut runs[run];
             deleted.deleted = true;
-            tell(deleted.clock, deleted.clock + u64::from(deleted.len));
+            visit(deleted.clock, deleted.clock + u64::from(deleted.len));
             left -= deleted.len;
             *len -= deleted.len;
             run += 1;

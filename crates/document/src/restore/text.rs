@@ -6,7 +6,7 @@ use yrs::types::text::{Diff, YChange};
 use yrs::types::{AsPrelim, Attrs, Delta};
 use yrs::{Any, In, Out, ReadTxn, Text, TextRef};
 
-use super::{Names, Restoring};
+use super::{Names, Restorer};
 use crate::hunks::text_hunks;
 
 /// First number used for embeds, above all Unicode code points.
@@ -51,7 +51,7 @@ impl Elements {
 /// formatting that extends beyond the changed range.
 const FORMAT_PASSES: usize = 4;
 
-impl Restoring<'_, '_, '_> {
+impl Restorer<'_, '_, '_> {
     pub(super) fn text(&mut self, present: &TextRef, wanted: &TextRef) {
         let (old, new) = self.both(present, wanted);
         let hunks = match old.names == new.names {

@@ -12,7 +12,7 @@ use crate::structure::cut::{Rest, Taken};
 use crate::structure::{Block, Id, Place};
 
 /// Maximum number of clients that one block refers to: its author and the authors of its two neighbours.
-const CLIENTS_OF_A_BLOCK: usize = 3;
+const MAX_CLIENTS_PER_BLOCK: usize = 3;
 
 /// Size limits for parts.
 #[derive(Debug, Clone, Copy)]
@@ -56,7 +56,7 @@ impl<'a> Parts<'a> {
     pub fn add(&mut self, block: &Block) -> Result<(), UpdateError> {
         let bytes = &self.update[block.bytes.0..block.bytes.1];
         let at = Id { client: block.client, clock: block.clock };
-        if self.open.size_with(at, bytes.len()) > self.sizes.usual || !self.open.may_name(CLIENTS_OF_A_BLOCK) {
+        if self.open.size_with(at, bytes.len()) > self.sizes.usual || !self.open.may_name(MAX_CLIENTS_PER_BLOCK) {
             self.close();
         }
         if self.open.size_with(at, bytes.len()) > self.sizes.usual {

@@ -87,8 +87,8 @@ impl<'a> Rest<'a> {
     }
 
     /// Takes the elements before the first unstorable element. Returns `None` if there are none.
-    pub fn take_sound(&mut self) -> Result<Option<Vec<u8>>, UpdateError> {
-        Ok(self.elements.take_sound()?.map(|run| self.piece(&run)))
+    pub fn take_valid(&mut self) -> Result<Option<Vec<u8>>, UpdateError> {
+        Ok(self.elements.take_valid()?.map(|run| self.piece(&run)))
     }
 
     fn piece(&mut self, run: &Run<'_>) -> Vec<u8> {
@@ -159,7 +159,7 @@ impl<'a> Elements<'a> {
     }
 
     /// Takes the leading storable values. Only a list of values can be partly storable.
-    fn take_sound(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
+    fn take_valid(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
         let Self::Values { left, bytes } = self else { return Ok(None) };
         let mut cursor = Cursor::new(bytes);
         let (mut count, mut end) = (0, 0);

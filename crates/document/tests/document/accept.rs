@@ -11,8 +11,8 @@ use yrs::types::Attrs;
 use yrs::updates::decoder::Decode;
 use yrs::{Any, Array, Map, ReadTxn, StateVector, Text, Transact, WriteTxn, Xml, XmlElementPrelim, XmlFragment};
 
-use crate::author::{Author, Habit, Random, Server, session};
-use crate::convergence::{clocks_of, deleted, habit};
+use crate::author::{Author, GcMode, Random, Server, session};
+use crate::convergence::{clocks_of, deleted, gc_mode};
 use crate::nesting::{nested, number};
 
 /// Pushes the parts to the server and asserts that each is valid and has no missing dependencies.
@@ -38,8 +38,8 @@ struct Editor {
 }
 
 impl Editor {
-    fn new(habit: Habit) -> Self {
-        Self { author: Author::new(77, habit), pending: Vec::new() }
+    fn new(gc_mode: GcMode) -> Self {
+        Self { author: Author::new(77, gc_mode), pending: Vec::new() }
     }
 
     fn hear(&mut self, update: &Bytes) {
@@ -68,7 +68,7 @@ fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
     // This editor keeps whole updates pending, unlike Yjs, so also apply the parts that the room accepted from them.
     accepted.parts.iter().for_each(|part| author.apply(part));
     accepted.repair.iter().for_each(|repair| author.apply(repair));
-    let room = Author::new(5, Habit::KeepsSubdocuments);
+    let room = Author::new(5, GcMode::KeepsSubdocuments);
     server.log.iter().for_each(|update| room.apply(update));
     assert!(!room.doc.transact().has_missing_updates());
     assert_eq!(author.clocks(), server.clocks);
@@ -121,11 +121,11 @@ proptest! {
     /// Covers editors with large values, lost updates and many clients.
     #[test]
     fn editor_matches_the_room_after_applying_the_repair_update(
-        seed in any::<u64>(), habit in habit(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
+        seed in any::<u64>(), gc_mode in gc_mode(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
     ) {
-        let (server, _) = session(seed, habit, 40);
+        let (server, _) = session(seed, gc_mode, 40);
         let mut random = Random::new(seed ^ 0xacc);
-        let mut editor = Editor::new(habit);
+        let mut editor = Editor::new(gc_mode);
         let known = known.min(server.log.len());
         server.log[..known].iter().for_each(|update| editor.hear(update));
         // The editor misses some of the later updates.

@@ -29,7 +29,7 @@ impl Random {
 
 /// The garbage collection setting of an author's yrs document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Habit {
+pub enum GcMode {
     /// Deleted content is collected, as by default.
     Collects,
     /// Garbage collection is off, so that subdocuments can be deleted safely. Otherwise yrs frees them while they are
@@ -39,25 +39,25 @@ pub enum Habit {
 
 pub struct Author {
     pub doc: Doc,
-    habit: Habit,
+    gc_mode: GcMode,
     /// Number of updates in the server's log that this author has applied.
     pub seen: usize,
 }
 
 impl Author {
-    pub fn new(client: u64, habit: Habit) -> Self {
+    pub fn new(client: u64, gc_mode: GcMode) -> Self {
         let mut options = Options::with_client_id(ClientID::new(client));
         options.offset_kind = OffsetKind::Utf16;
-        options.skip_gc = habit == Habit::KeepsSubdocuments;
+        options.skip_gc = gc_mode == GcMode::KeepsSubdocuments;
         options.cleanup_formatting = false;
-        Self { doc: Doc::with_options(options), habit, seen: 0 }
+        Self { doc: Doc::with_options(options), gc_mode, seen: 0 }
     }
 
     /// Makes one to three random edits and returns them as one update.
     pub fn edit(&self, random: &mut Random) -> Bytes {
         let mut txn = self.doc.transact_mut();
         for _ in 0..1 + random.below(3) {
-            edit(&mut txn, random, self.habit);
+            edit(&mut txn, random, self.gc_mode);
         }
         Bytes::from(txn.encode_update_v1())
     }
@@ -83,13 +83,13 @@ pub fn clocks(vector: &StateVector) -> Clocks {
 }
 
 /// Makes one random edit.
-fn edit(txn: &mut TransactionMut<'_>, random: &mut Random, habit: Habit) {
+fn edit(txn: &mut TransactionMut<'_>, random: &mut Random, gc_mode: GcMode) {
     match random.below(12) {
         0..=3 => edit_text(txn, random),
         4..=5 => edit_map(txn, random),
         6..=7 => edit_array(txn, random),
         8..=10 => edit_xml(txn, random),
-        _ if habit == Habit::KeepsSubdocuments => {
+        _ if gc_mode == GcMode::KeepsSubdocuments => {
             let docs = txn.get_or_insert_array("docs");
             if docs.len(txn) > 0 && random.below(3) == 0 {
                 docs.remove(txn, 0);
@@ -216,10 +216,10 @@ impl Server {
 }
 
 /// Simulates authors that edit concurrently and sync late. Returns the server's log and the fully synced authors.
-pub fn session(seed: u64, habit: Habit, edits: usize) -> (Server, Vec<Author>) {
+pub fn session(seed: u64, gc_mode: GcMode, edits: usize) -> (Server, Vec<Author>) {
     let mut random = Random::new(seed);
     let mut server = Server::default();
-    let mut authors: Vec<Author> = [3, 1, 1 << 52, 700_000].map(|client| Author::new(client, habit)).into();
+    let mut authors: Vec<Author> = [3, 1, 1 << 52, 700_000].map(|client| Author::new(client, gc_mode)).into();
     for _ in 0..edits {
         let author = random.below(authors.len() as u32) as usize;
         let author = &mut authors[author];

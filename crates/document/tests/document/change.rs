@@ -11,11 +11,11 @@ use yrs::{Any, Doc, GetString, Map, ReadTxn, StateVector, Text, TextPrelim, Tran
 
 /// A test document that is changed by text edits and JSON patches.
 #[derive(Default)]
-struct Desk {
+struct TestDocument {
     updates: Vec<Bytes>,
 }
 
-impl Desk {
+impl TestDocument {
     fn change(&mut self, what: &Change) -> Result<Option<Bytes>, ChangeError> {
         // Reuse one Yjs client id for all changes, as a shard leader does.
         let update = change(None, &self.updates, YjsClient(7), what)?;
@@ -52,31 +52,31 @@ fn insert(at: impl Into<Option<u32>>, text: &str) -> TextEdit {
 
 #[test]
 fn text_is_edited_at_units_of_utf_16() {
-    let mut desk = Desk::default();
-    desk.edit(&[insert(None, "héllo"), insert(None, " 🌍"), insert(0, ">")]).unwrap();
-    assert_eq!(desk.json(), json!({"text": ">héllo 🌍"}));
-    desk.edit(&[TextEdit { at: Some(7), delete: 2, insert: "world".to_owned() }]).unwrap();
-    assert_eq!(desk.json(), json!({"text": ">héllo world"}));
-    assert_eq!(desk.edit(&[insert(3, "")]), Ok(None), "nothing changes, nothing is pushed");
+    let mut document = TestDocument::default();
+    document.edit(&[insert(None, "héllo"), insert(None, " 🌍"), insert(0, ">")]).unwrap();
+    assert_eq!(document.json(), json!({"text": ">héllo 🌍"}));
+    document.edit(&[TextEdit { at: Some(7), delete: 2, insert: "world".to_owned() }]).unwrap();
+    assert_eq!(document.json(), json!({"text": ">héllo world"}));
+    assert_eq!(document.edit(&[insert(3, "")]), Ok(None), "nothing changes, nothing is pushed");
 }
 
 #[test]
 fn invalid_text_edit_is_rejected_with_its_index() {
-    let mut desk = Desk::default();
-    desk.edit(&[insert(None, "a🌍b")]).unwrap();
-    let error = |desk: &mut Desk, edit| desk.edit(&[insert(0, "x"), edit]).unwrap_err().to_string();
-    assert_eq!(error(&mut desk, insert(9, "x")), "edits[1].position: is 9, the text has 5 units");
+    let mut document = TestDocument::default();
+    document.edit(&[insert(None, "a🌍b")]).unwrap();
+    let error = |document: &mut TestDocument, edit| document.edit(&[insert(0, "x"), edit]).unwrap_err().to_string();
+    assert_eq!(error(&mut document, insert(9, "x")), "edits[1].position: is 9, the text has 5 units");
     let beyond = TextEdit { at: Some(3), delete: 3, insert: String::new() };
-    assert_eq!(error(&mut desk, beyond), "edits[1].delete: reaches beyond the text's 5 units");
-    assert_eq!(error(&mut desk, insert(3, "x")), "edits[1].position: lies between the two units of one character");
+    assert_eq!(error(&mut document, beyond), "edits[1].delete: reaches beyond the text's 5 units");
+    assert_eq!(error(&mut document, insert(3, "x")), "edits[1].position: lies between the two units of one character");
     let other = Change::Text { root: "map".to_owned(), edits: vec![insert(None, "x")] };
-    desk.patch(&json!([{"op": "add", "path": "/map", "value": {"a": 1}}])).unwrap();
-    assert_eq!(desk.change(&other).unwrap_err().to_string(), "root: holds something other than text");
-    assert_eq!(desk.json(), json!({"text": "a🌍b", "map": {"a": 1}}));
+    document.patch(&json!([{"op": "add", "path": "/map", "value": {"a": 1}}])).unwrap();
+    assert_eq!(document.change(&other).unwrap_err().to_string(), "root: holds something other than text");
+    assert_eq!(document.json(), json!({"text": "a🌍b", "map": {"a": 1}}));
 }
 
 /// Returns the text `a`, an embedded picture, `🌍b`. Positions: `a` is 0, the picture 1, 🌍 2 and 3, `b` 4.
-fn text_with_picture() -> Desk {
+fn text_with_picture() -> TestDocument {
     let doc = Doc::new();
     {
         let mut txn = doc.transact_mut();
@@ -85,14 +85,14 @@ fn text_with_picture() -> Desk {
         text.insert_embed(&mut txn, 1, Any::from_json(r#"{"image":"cat.png"}"#).unwrap());
     }
     let update = doc.transact().encode_state_as_update_v1(&StateVector::default());
-    Desk { updates: vec![update.into()] }
+    TestDocument { updates: vec![update.into()] }
 }
 
 /// Returns the document's text with `#` for each embed.
-fn pieces(desk: &Desk) -> String {
+fn pieces(document: &TestDocument) -> String {
     let doc = Doc::new();
     let mut txn = doc.transact_mut();
-    for update in &desk.updates {
+    for update in &document.updates {
         txn.apply_update(yrs::updates::decoder::Decode::decode_v1(update).unwrap()).unwrap();
     }
     let text = txn.get_or_insert_text("text");
@@ -107,37 +107,37 @@ fn pieces(desk: &Desk) -> String {
 
 #[test]
 fn embed_counts_as_one_unit_when_checking_for_split_surrogate_pairs() {
-    let mut desk = text_with_picture();
+    let mut document = text_with_picture();
     let edit = |at: u32, delete: u32| TextEdit { at: Some(at), delete, insert: String::new() };
-    let mut error = |edit| desk.edit(&[edit]).unwrap_err().to_string();
+    let mut error = |edit| document.edit(&[edit]).unwrap_err().to_string();
     assert_eq!(error(insert(3, "x")), "edits[0].position: lies between the two units of one character");
     assert_eq!(error(edit(3, 1)), "edits[0].position: lies between the two units of one character");
     assert_eq!(error(edit(1, 2)), "edits[0].delete: ends between the two units of one character");
     assert_eq!(error(insert(6, "x")), "edits[0].position: is 6, the text has 5 units");
     // Each edit's position refers to the text after the previous edits.
-    desk.edit(&[insert(1, "🎈"), insert(4, "x"), edit(5, 2)]).unwrap();
-    assert_eq!(pieces(&desk), "a🎈#xb");
-    let error = desk.edit(&[insert(0, "🌍"), insert(1, "x")]).unwrap_err().to_string();
+    document.edit(&[insert(1, "🎈"), insert(4, "x"), edit(5, 2)]).unwrap();
+    assert_eq!(pieces(&document), "a🎈#xb");
+    let error = document.edit(&[insert(0, "🌍"), insert(1, "x")]).unwrap_err().to_string();
     assert_eq!(error, "edits[1].position: lies between the two units of one character");
 }
 
 #[test]
 fn text_that_contains_only_an_embed_is_still_editable_as_text() {
-    let mut desk = text_with_picture();
-    desk.edit(&[TextEdit { at: Some(2), delete: 3, insert: String::new() }]).unwrap();
-    desk.edit(&[TextEdit { at: Some(0), delete: 1, insert: String::new() }]).unwrap();
-    assert_eq!((desk.json(), pieces(&desk)), (json!({"text": ""}), "#".to_owned()));
-    desk.edit(&[insert(None, "!")]).unwrap();
-    assert_eq!((desk.json(), pieces(&desk)), (json!({"text": "!"}), "#!".to_owned()));
+    let mut document = text_with_picture();
+    document.edit(&[TextEdit { at: Some(2), delete: 3, insert: String::new() }]).unwrap();
+    document.edit(&[TextEdit { at: Some(0), delete: 1, insert: String::new() }]).unwrap();
+    assert_eq!((document.json(), pieces(&document)), (json!({"text": ""}), "#".to_owned()));
+    document.edit(&[insert(None, "!")]).unwrap();
+    assert_eq!((document.json(), pieces(&document)), (json!({"text": "!"}), "#!".to_owned()));
 }
 
 #[test]
 fn text_patch_keeps_embeds_outside_the_changed_range() {
     let replaced = |wanted: &str| {
-        let mut desk = text_with_picture();
-        desk.patch(&json!([{"op": "replace", "path": "/text", "value": wanted}])).unwrap();
-        assert_eq!(desk.json()["text"], wanted);
-        pieces(&desk)
+        let mut document = text_with_picture();
+        document.patch(&json!([{"op": "replace", "path": "/text", "value": wanted}])).unwrap();
+        assert_eq!(document.json()["text"], wanted);
+        pieces(&document)
     };
     assert_eq!(replaced("a🌍b"), "a#🌍b");
     assert_eq!(replaced("a🌍bc"), "a#🌍bc");
@@ -167,9 +167,9 @@ fn replica_rejects_edits_that_split_a_surrogate_pair() {
 #[test]
 fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
     let made = |patch: Value| {
-        let mut desk = Desk::default();
-        desk.patch(&patch).unwrap();
-        desk.json()
+        let mut document = TestDocument::default();
+        document.patch(&patch).unwrap();
+        document.json()
     };
     let add = |path: &str, value: Value| json!({"op": "add", "path": path, "value": value});
     assert_eq!(made(json!([add("/board/title", json!("plan"))])), json!({"board": {"title": "plan"}}));
@@ -186,10 +186,10 @@ fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
 /// Yjs stores nothing for an empty root type, so no step can rely on an earlier empty value.
 #[test]
 fn a_document_is_built_step_by_step_from_empty_values() {
-    let mut desk = Desk::default();
+    let mut document = TestDocument::default();
     let mut step = |op: &str, path: &str, value: Value| {
-        desk.patch(&json!([{"op": op, "path": path, "value": value}])).unwrap();
-        desk.json()
+        document.patch(&json!([{"op": op, "path": path, "value": value}])).unwrap();
+        document.json()
     };
     assert_eq!(step("add", "/board", json!({})), json!({}));
     assert_eq!(step("test", "/board", json!({})), json!({}));
@@ -202,72 +202,75 @@ fn a_document_is_built_step_by_step_from_empty_values() {
 
 #[test]
 fn emptied_root_type_keeps_its_kind() {
-    let mut desk = Desk::default();
-    desk.patch(&json!([
-        {"op": "add", "path": "/users", "value": {"42": "ann"}},
-        {"op": "add", "path": "/list", "value": [1]},
-    ]))
-    .unwrap();
-    desk.patch(&json!([{"op": "remove", "path": "/users/42"}, {"op": "remove", "path": "/list/0"}])).unwrap();
-    assert_eq!(desk.json(), json!({"users": {}, "list": []}));
-    let error = desk.refused(&json!([{"op": "add", "path": "/list/3", "value": 1}]));
+    let mut document = TestDocument::default();
+    document
+        .patch(&json!([
+            {"op": "add", "path": "/users", "value": {"42": "ann"}},
+            {"op": "add", "path": "/list", "value": [1]},
+        ]))
+        .unwrap();
+    document.patch(&json!([{"op": "remove", "path": "/users/42"}, {"op": "remove", "path": "/list/0"}])).unwrap();
+    assert_eq!(document.json(), json!({"users": {}, "list": []}));
+    let error = document.refused(&json!([{"op": "add", "path": "/list/3", "value": 1}]));
     assert_eq!(error, "operations[0].path: is index 3, beyond the array's 0 elements");
-    desk.patch(&json!([{"op": "add", "path": "/users/0", "value": "bob"}])).unwrap();
-    assert_eq!(desk.json(), json!({"users": {"0": "bob"}, "list": []}));
+    document.patch(&json!([{"op": "add", "path": "/users/0", "value": "bob"}])).unwrap();
+    assert_eq!(document.json(), json!({"users": {"0": "bob"}, "list": []}));
 }
 
 #[test]
 fn patch_operations_follow_rfc_6902() {
-    let mut desk = Desk::default();
-    desk.patch(&json!([
-        {"op": "add", "path": "/board", "value": {"title": "plan", "cards": [{"n": 1}, {"n": 2.5}], "a/b": null}},
-        {"op": "add", "path": "/board/cards/-", "value": {"n": 3}},
-        {"op": "add", "path": "/board/cards/0", "value": "first"},
-        {"op": "replace", "path": "/board/a~1b", "value": true},
-        {"op": "test", "path": "/board/cards/1", "value": {"n": 1.0}},
-        {"op": "move", "from": "/board/cards/3", "path": "/board/cards/1"},
-        {"op": "copy", "from": "/board/title", "path": "/board/name"},
-        {"op": "remove", "path": "/board/title"},
-        {"op": "add", "path": "/notes", "value": "hello"},
-        {"op": "add", "path": "/list", "value": [1, 2]},
-    ]))
-    .unwrap();
+    let mut document = TestDocument::default();
+    document
+        .patch(&json!([
+            {"op": "add", "path": "/board", "value": {"title": "plan", "cards": [{"n": 1}, {"n": 2.5}], "a/b": null}},
+            {"op": "add", "path": "/board/cards/-", "value": {"n": 3}},
+            {"op": "add", "path": "/board/cards/0", "value": "first"},
+            {"op": "replace", "path": "/board/a~1b", "value": true},
+            {"op": "test", "path": "/board/cards/1", "value": {"n": 1.0}},
+            {"op": "move", "from": "/board/cards/3", "path": "/board/cards/1"},
+            {"op": "copy", "from": "/board/title", "path": "/board/name"},
+            {"op": "remove", "path": "/board/title"},
+            {"op": "add", "path": "/notes", "value": "hello"},
+            {"op": "add", "path": "/list", "value": [1, 2]},
+        ]))
+        .unwrap();
     let expected = json!({
         "board": {"cards": ["first", {"n": 3}, {"n": 1}, {"n": 2.5}], "a/b": true, "name": "plan"},
         "notes": "hello",
         "list": [1, 2],
     });
-    assert_eq!(desk.json(), expected);
-    desk.patch(&json!([{"op": "remove", "path": "/list"}, {"op": "add", "path": "/list/0", "value": 9}])).unwrap();
-    assert_eq!(desk.json()["list"], json!([9]), "an empty root type is added to as it is named");
+    assert_eq!(document.json(), expected);
+    document.patch(&json!([{"op": "remove", "path": "/list"}, {"op": "add", "path": "/list/0", "value": 9}])).unwrap();
+    assert_eq!(document.json()["list"], json!([9]), "an empty root type is added to as it is named");
 }
 
 #[test]
 fn replace_patch_produces_a_minimal_update() {
-    let mut desk = Desk::default();
-    desk.patch(&json!([{"op": "add", "path": "/text", "value": "the quick brown fox"}])).unwrap();
-    desk.patch(&json!([{"op": "add", "path": "/board", "value": {"cards": [{"t": "one"}, {"t": "two"}], "n": 1}}]))
+    let mut document = TestDocument::default();
+    document.patch(&json!([{"op": "add", "path": "/text", "value": "the quick brown fox"}])).unwrap();
+    document
+        .patch(&json!([{"op": "add", "path": "/board", "value": {"cards": [{"t": "one"}, {"t": "two"}], "n": 1}}]))
         .unwrap();
     // Another client concurrently types at the end.
     let mut other = Replica::new(YjsClient(9));
-    desk.updates.iter().for_each(|update| drop(other.apply(update).unwrap()));
+    document.updates.iter().for_each(|update| drop(other.apply(update).unwrap()));
     let typed = other.insert("text", 19, "!").unwrap();
     let update =
-        desk.patch(&json!([{"op": "replace", "path": "/text", "value": "the slow brown fox"}])).unwrap().unwrap();
+        document.patch(&json!([{"op": "replace", "path": "/text", "value": "the slow brown fox"}])).unwrap().unwrap();
     assert!(update.len() < 30, "{} bytes", update.len());
-    desk.updates.push(typed);
-    assert_eq!(desk.json()["text"], "the slow brown fox!");
+    document.updates.push(typed);
+    assert_eq!(document.json()["text"], "the slow brown fox!");
     let board = json!({"cards": [{"t": "one"}, {"t": "three"}], "n": 1});
-    let update = desk.patch(&json!([{"op": "replace", "path": "/board", "value": board}])).unwrap().unwrap();
+    let update = document.patch(&json!([{"op": "replace", "path": "/board", "value": board}])).unwrap().unwrap();
     assert!(update.len() < 40, "{} bytes", update.len());
-    assert_eq!(desk.json()["board"], board);
-    assert_eq!(desk.patch(&json!([{"op": "replace", "path": "/board", "value": board}])), Ok(None));
+    assert_eq!(document.json()["board"], board);
+    assert_eq!(document.patch(&json!([{"op": "replace", "path": "/board", "value": board}])), Ok(None));
 }
 
 #[test]
 fn invalid_patch_error_names_the_field_and_the_rule() {
-    let mut desk = Desk::default();
-    desk.patch(&json!([{"op": "add", "path": "/m", "value": {"a": [1], "s": "x"}}])).unwrap();
+    let mut document = TestDocument::default();
+    document.patch(&json!([{"op": "add", "path": "/m", "value": {"a": [1], "s": "x"}}])).unwrap();
     let cases = [
         (
             json!([{"op": "add", "path": "", "value": {}}]),
@@ -299,7 +302,7 @@ fn invalid_patch_error_names_the_field_and_the_rule() {
         ),
     ];
     for (patch, error) in cases {
-        assert_eq!(desk.refused(&patch), error);
+        assert_eq!(document.refused(&patch), error);
     }
     for malformed in ["", "{}", "[{\"op\":\"jump\",\"path\":\"/a\"}]", "[{\"op\":\"add\",\"path\":\"/a\"}]"] {
         assert!(Patch::parse(malformed).unwrap_err().to_string().starts_with("patch: is no JSON Patch"), "{malformed}");
@@ -310,18 +313,18 @@ fn invalid_patch_error_names_the_field_and_the_rule() {
 
 #[test]
 fn patch_over_the_size_depth_or_array_limit_is_rejected() {
-    let mut desk = Desk::default();
+    let mut document = TestDocument::default();
     let mut patch = vec![json!({"op": "add", "path": "/m", "value": {"a": ["x".repeat(1_000)]}})];
     for _ in 0..40 {
         patch.push(json!({"op": "copy", "from": "/m/a", "path": "/m/a/-"}));
     }
-    assert!(matches!(desk.patch(&json!(patch)), Err(ChangeError::TooLarge { .. })));
+    assert!(matches!(document.patch(&json!(patch)), Err(ChangeError::TooLarge { .. })));
     let deep = (0..100).fold(json!(1), |value, _| json!([value]));
-    let error = desk.patch(&json!([{"op": "add", "path": "/deep", "value": deep}])).unwrap_err().to_string();
+    let error = document.patch(&json!([{"op": "add", "path": "/deep", "value": deep}])).unwrap_err().to_string();
     assert_eq!(error, "operations[0].value: is nested too deep");
     let long = json!([{"op": "add", "path": "/long", "value": {"a": vec![0; 10_001]}}]);
     let rule = "has an array of 10001 elements, at most 10000 are taken at once";
-    assert_eq!(desk.patch(&long).unwrap_err().to_string(), format!("operations[0].value: {rule}"));
+    assert_eq!(document.patch(&long).unwrap_err().to_string(), format!("operations[0].value: {rule}"));
 }
 
 /// A thousand copies of this text would use gigabytes before the update's size could be checked.
@@ -336,27 +339,27 @@ fn copied_embeds_count_towards_the_patch_size_limit() {
         text.insert_embed(&mut txn, 1, Any::from_json(&picture).unwrap());
     }
     let update = doc.transact().encode_state_as_update_v1(&StateVector::default());
-    let mut desk = Desk { updates: vec![update.into()] };
+    let mut document = TestDocument { updates: vec![update.into()] };
     let copies = |times: usize| json!(vec![json!({"op": "copy", "from": "/notes/a", "path": "/notes/b"}); times]);
-    desk.patch(&copies(1)).unwrap();
-    assert_eq!(desk.json()["notes"], json!({"a": "see", "b": "see"}));
-    assert_eq!(desk.patch(&copies(10)), Err(ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 }));
+    document.patch(&copies(1)).unwrap();
+    assert_eq!(document.json()["notes"], json!({"a": "see", "b": "see"}));
+    assert_eq!(document.patch(&copies(10)), Err(ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 }));
 }
 
 /// Each operation scans the document from the beginning to find its position.
 #[test]
 fn large_document_allows_fewer_operations_per_change() {
-    let mut desk = Desk::default();
+    let mut document = TestDocument::default();
     let mut author = Replica::new(YjsClient(1));
     for _ in 0..6 {
-        desk.updates.push(author.insert("notes", 0, &"x".repeat(500_000)).unwrap());
+        document.updates.push(author.insert("notes", 0, &"x".repeat(500_000)).unwrap());
     }
-    desk.patch(&json!([{"op": "add", "path": "/board", "value": {"n": 1}}])).unwrap();
+    document.patch(&json!([{"op": "add", "path": "/board", "value": {"n": 1}}])).unwrap();
     let moves = |times: usize| json!(vec![json!({"op": "move", "from": "/notes", "path": "/notes"}); times]);
-    assert_eq!(desk.patch(&moves(700)), Ok(None));
+    assert_eq!(document.patch(&moves(700)), Ok(None));
     let rule = "has as much to do as 1000 operations, a document of 3000108 bytes takes 715 at once";
-    assert_eq!(desk.patch(&moves(1_000)).unwrap_err().to_string(), format!("patch: {rule}"));
-    assert_eq!(desk.edit(&vec![insert(0, "x"); 1_000]).unwrap_err().to_string(), format!("edits: {rule}"));
+    assert_eq!(document.patch(&moves(1_000)).unwrap_err().to_string(), format!("patch: {rule}"));
+    assert_eq!(document.edit(&vec![insert(0, "x"); 1_000]).unwrap_err().to_string(), format!("edits: {rule}"));
 }
 
 fn value() -> impl Strategy<Value = Value> {
@@ -399,10 +402,10 @@ proptest! {
     /// Compares the result of each operation with the `json_patch` library.
     #[test]
     fn each_patch_operation_matches_the_json_patch_library(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
-        let mut desk = Desk::default();
+        let mut document = TestDocument::default();
         // An empty root type has no kind, so the key `keep` keeps this one non-empty.
         let mut plain = json!({"r": {"keep": 1, "a": start}});
-        desk.patch(&json!([{"op": "add", "path": "/r", "value": plain["r"]}])).unwrap();
+        document.patch(&json!([{"op": "add", "path": "/r", "value": plain["r"]}])).unwrap();
         for step in steps {
             let patch: json_patch::Patch = serde_json::from_value(json!([step])).unwrap();
             let before = plain.clone();
@@ -411,9 +414,9 @@ proptest! {
                 // `json_patch` does not restore the source of a move whose destination is invalid.
                 plain = before;
             }
-            let done = desk.patch(&json!([step]));
+            let done = document.patch(&json!([step]));
             prop_assert_eq!(done.is_ok(), expected.is_ok(), "{} {:?} {:?}", step, done, expected);
-            prop_assert_eq!(desk.json(), plain.clone(), "{}", step);
+            prop_assert_eq!(document.json(), plain.clone(), "{}", step);
         }
     }
 
@@ -426,12 +429,12 @@ proptest! {
         // Use the variant without rollback, because the rollback panics after some moves. Only successful results are
         // compared.
         let expected = json_patch::patch_unsafe(&mut plain, &patch);
-        let mut desk = Desk::default();
-        let done = desk.patch(&json!(whole));
+        let mut document = TestDocument::default();
+        let done = document.patch(&json!(whole));
         prop_assert_eq!(done.is_ok(), expected.is_ok(), "{} {:?} {:?}", json!(whole), done, expected);
         if done.is_ok() {
             let is_empty = plain["r"] == json!({}) || plain["r"] == json!([]);
-            prop_assert!(is_empty || desk.json() == plain, "{} {} {}", json!(whole), desk.json(), plain);
+            prop_assert!(is_empty || document.json() == plain, "{} {} {}", json!(whole), document.json(), plain);
         }
     }
 }

@@ -6,7 +6,7 @@ use conclave_document::{Replica, State, compare, to_json};
 use conclave_types::YjsClient;
 use serde_json::{Value, json};
 
-use crate::author::{Habit, session};
+use crate::author::{GcMode, session};
 
 fn differences(from: &[Bytes], to: &[Bytes]) -> Comparison {
     compare(State { base: None, tail: from }, State { base: None, tail: to }).unwrap()
@@ -46,7 +46,7 @@ fn follow(mut json: Value, comparison: &Comparison) -> Value {
 #[test]
 fn applying_a_comparison_turns_the_old_state_into_the_new() {
     for seed in 0..200 {
-        let (server, _) = session(seed, Habit::Collects, 60);
+        let (server, _) = session(seed, GcMode::Collects, 60);
         let states = [&[][..], &server.log[..server.log.len() / 2], &server.log];
         for from in states {
             for to in states {
@@ -79,13 +79,13 @@ fn text_changes_are_reported_with_their_positions() {
 
 #[test]
 fn change_inside_a_nested_value_gives_a_minimal_patch() {
-    let desk = |value: Value| {
+    let document = |value: Value| {
         let patch = json!([{"op": "add", "path": "/board", "value": value}]).to_string();
         let change = conclave_document::Change::Patch(conclave_document::change::Patch::parse(&patch).unwrap());
         vec![conclave_document::change(None, &[], YjsClient(1), &change).unwrap().unwrap()]
     };
-    let from = desk(json!({"cards": [{"t": "one"}, {"t": "two"}, {"t": "three"}], "a/b": 1}));
-    let to = desk(json!({"cards": [{"t": "zero"}, {"t": "one"}, {"t": "2"}, {"t": "three"}]}));
+    let from = document(json!({"cards": [{"t": "one"}, {"t": "two"}, {"t": "three"}], "a/b": 1}));
+    let to = document(json!({"cards": [{"t": "zero"}, {"t": "one"}, {"t": "2"}, {"t": "three"}]}));
     let expected = [
         json!({"op": "remove", "path": "/board/a~1b"}),
         json!({"op": "replace", "path": "/board/cards/1/t", "value": "2"}),

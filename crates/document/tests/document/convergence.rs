@@ -6,10 +6,10 @@ use proptest::prelude::*;
 use yrs::ReadTxn;
 use yrs::Transact;
 
-use crate::author::{Author, Habit, Random, Server, session};
+use crate::author::{Author, GcMode, Random, Server, session};
 
-pub fn habit() -> impl Strategy<Value = Habit> {
-    prop_oneof![Just(Habit::Collects), Just(Habit::KeepsSubdocuments)]
+pub fn gc_mode() -> impl Strategy<Value = GcMode> {
+    prop_oneof![Just(GcMode::Collects), Just(GcMode::KeepsSubdocuments)]
 }
 
 /// Returns the author's document as JSON, for comparing two copies.
@@ -34,8 +34,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn all_authors_and_the_server_agree(seed in any::<u64>(), habit in habit(), edits in 1_usize..120) {
-        let (server, authors) = session(seed, habit, edits);
+    fn all_authors_and_the_server_agree(seed in any::<u64>(), gc_mode in gc_mode(), edits in 1_usize..120) {
+        let (server, authors) = session(seed, gc_mode, edits);
         let json = to_json(None, &server.log).expect("shows");
         for author in &authors {
             prop_assert_eq!(author.clocks(), server.clocks.clone());
@@ -45,13 +45,13 @@ proptest! {
     }
 
     #[test]
-    fn a_compacted_document_is_the_same_document(seed in any::<u64>(), habit in habit(), cut in 0_usize..80) {
-        let (server, authors) = session(seed, habit, 80);
+    fn a_compacted_document_is_the_same_document(seed in any::<u64>(), gc_mode in gc_mode(), cut in 0_usize..80) {
+        let (server, authors) = session(seed, gc_mode, 80);
         let cut = cut.min(server.log.len());
         let base = compact(None, &server.log[..cut], &clocks_of(&server, cut)).expect("compacts");
         let whole = compact(Some(&base), &server.log[cut..], &server.clocks).expect("compacts");
         prop_assert_eq!(to_json(Some(&whole), &[]), to_json(None, &server.log));
-        let copy = Author::new(5, Habit::Collects);
+        let copy = Author::new(5, GcMode::Collects);
         copy.apply(&whole);
         prop_assert_eq!(copy.clocks(), server.clocks.clone());
         prop_assert_eq!(deleted(&copy), deleted(&authors[0]));
@@ -64,11 +64,11 @@ proptest! {
     /// A client that disconnected after `left` updates rejoins. It gets a diff of the base and the missing tail
     /// updates.
     #[test]
-    fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), habit in habit(), left in 0_usize..80, cut in 0_usize..80) {
-        let (server, authors) = session(seed, habit, 80);
+    fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..80, cut in 0_usize..80) {
+        let (server, authors) = session(seed, gc_mode, 80);
         let (left, cut) = (left.min(server.log.len()), cut.min(server.log.len()));
         let base = compact(None, &server.log[..cut], &clocks_of(&server, cut)).expect("compacts");
-        let old = Author::new(5, habit);
+        let old = Author::new(5, gc_mode);
         server.log[..left].iter().for_each(|update| old.apply(update));
         let known = old.clocks();
         old.apply(&diff(&base, &known).expect("diff"));

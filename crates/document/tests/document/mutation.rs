@@ -7,7 +7,7 @@ use conclave_document::{CompactionError, Replica, admit, compact, to_json};
 use conclave_types::{Fit, YjsClient};
 use proptest::prelude::*;
 
-use crate::author::{Habit, Random, session};
+use crate::author::{GcMode, Random, session};
 
 /// Corrupts an update by changing, inserting or removing a few bytes.
 pub fn mutate(update: &[u8], random: &mut Random) -> Bytes {
@@ -31,8 +31,8 @@ proptest! {
 
     #[test]
     fn corrupted_update_that_passes_admission_is_safe_to_apply(seed in any::<u64>(), collects in any::<bool>()) {
-        let habit = if collects { Habit::Collects } else { Habit::KeepsSubdocuments };
-        let (server, authors) = session(seed, habit, 30);
+        let gc_mode = if collects { GcMode::Collects } else { GcMode::KeepsSubdocuments };
+        let (server, authors) = session(seed, gc_mode, 30);
         let mut random = Random::new(seed ^ 0x7a);
         let base = compact(None, &server.log, &server.clocks).expect("compacts");
         for _ in 0..60 {

@@ -12,13 +12,13 @@ use yrs::{
     Any, GetString, Out, ReadTxn, Text, Transact, WriteTxn, Xml, XmlElementPrelim, XmlFragment, XmlOut, XmlTextPrelim,
 };
 
-use crate::author::{Author, Habit, session};
+use crate::author::{Author, GcMode, session};
 
 const RESTORER: YjsClient = YjsClient(9);
 
 /// Returns the document's JSON and text formatting as a string, for comparison.
 fn reads(updates: &[Bytes]) -> String {
-    let author = Author::new(1 << 40, Habit::Collects);
+    let author = Author::new(1 << 40, GcMode::Collects);
     updates.iter().for_each(|update| author.apply(update));
     let txn = author.doc.transact();
     let text = txn.get_text("text").map(|text| text.diff(&txn, YChange::identity)).unwrap_or_default();
@@ -46,7 +46,7 @@ fn whole(tail: &[Bytes]) -> State<'_> {
 #[test]
 fn restore_after_random_edits_gives_the_earlier_content() {
     for seed in 0..60 {
-        let (server, _) = session(seed, Habit::Collects, 60);
+        let (server, _) = session(seed, GcMode::Collects, 60);
         let collected = compact(None, &server.log, &server.clocks).unwrap();
         for cut in [0, server.log.len() / 3, server.log.len() - 5, server.log.len()] {
             let past = &server.log[..cut];
@@ -67,7 +67,7 @@ fn restore_after_random_edits_gives_the_earlier_content() {
 #[test]
 fn restore_and_concurrent_edits_converge_in_either_order() {
     for seed in 0..100 {
-        let (server, authors) = session(seed, Habit::Collects, 40);
+        let (server, authors) = session(seed, GcMode::Collects, 40);
         let update = restore(whole(&server.log), whole(&server.log[..20]), RESTORER).unwrap();
         let mut random = crate::author::Random::new(seed);
         let edits: Vec<Bytes> = authors.iter().map(|author| author.edit(&mut random)).collect();
@@ -113,7 +113,7 @@ fn restore_keeps_the_ids_of_unchanged_characters() {
 /// Uses a heading as ProseMirror stores it. Its level attribute must remain a number.
 #[test]
 fn restore_preserves_xml_attributes_and_formatting() {
-    let author = Author::new(1, Habit::Collects);
+    let author = Author::new(1, GcMode::Collects);
     let heading = {
         let mut txn = author.doc.transact_mut();
         let page = txn.get_or_insert_xml_fragment("prosemirror");
@@ -161,7 +161,7 @@ fn large_restore_can_be_split_into_valid_updates() {
 #[test]
 fn restore_of_a_document_with_subdocuments_is_rejected() {
     let found = (0..40).find_map(|seed| {
-        let (server, _) = session(seed, Habit::KeepsSubdocuments, 60);
+        let (server, _) = session(seed, GcMode::KeepsSubdocuments, 60);
         restore(whole(&server.log), whole(&[]), RESTORER).err()
     });
     assert_eq!(found, Some(RestoreError::Subdocuments));

@@ -10,7 +10,7 @@ use flate2::read::GzDecoder;
 use serde_json::Value;
 use yrs::{Text, Transact};
 
-use crate::author::{Author, Habit, session};
+use crate::author::{Author, GcMode, session};
 
 /// Number of updates per compaction. A host merges at least this many into the previous base.
 const TAIL: usize = 16 << 10;
@@ -20,7 +20,7 @@ fn written() -> (Vec<Bytes>, Author) {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(&Path::new(&folder).join("automerge-paper.json.gz")),
         None => {
-            let (server, mut authors) = session(7, Habit::Collects, 2_000);
+            let (server, mut authors) = session(7, GcMode::Collects, 2_000);
             (server.log, authors.swap_remove(0))
         }
     }
@@ -29,7 +29,7 @@ fn written() -> (Vec<Bytes>, Author) {
 fn recorded(path: &Path) -> (Vec<Bytes>, Author) {
     let file = File::open(path).expect("a recorded paper");
     let trace: Value = serde_json::from_reader(GzDecoder::new(file)).expect("JSON");
-    let author = Author::new(3_141_592_653, Habit::Collects);
+    let author = Author::new(3_141_592_653, GcMode::Collects);
     let text = author.doc.get_or_insert_text("text");
     let type_in = |transaction: &Value| {
         let mut txn = author.doc.transact_mut();

@@ -7,8 +7,8 @@ use conclave_types::{Clocks, Fit, YjsClient};
 use proptest::prelude::*;
 use yrs::{Any, Array, Map, MapPrelim, ReadTxn, StateVector, Text, Transact, WriteTxn};
 
-use crate::author::{Author, Habit, Random, Server, session};
-use crate::convergence::{clocks_of, deleted, habit, shown};
+use crate::author::{Author, GcMode, Random, Server, session};
+use crate::convergence::{clocks_of, deleted, gc_mode, shown};
 use crate::mutation::mutate;
 use crate::nesting::number;
 
@@ -40,15 +40,15 @@ fn check(log: &[Bytes], whole: &Bytes, max_bytes: usize) -> Vec<Bytes> {
 }
 
 fn copy(log: &[Bytes]) -> Author {
-    let copy = Author::new(5, Habit::KeepsSubdocuments);
+    let copy = Author::new(5, GcMode::KeepsSubdocuments);
     log.iter().for_each(|update| copy.apply(update));
     assert!(!copy.doc.transact().has_missing_updates());
     copy
 }
 
 /// Simulates authors that edit concurrently and then repeatedly paste large content into each other's pastes.
-fn large_session(seed: u64, habit: Habit) -> (Server, Vec<Author>) {
-    let (mut server, mut authors) = session(seed, habit, 40);
+fn large_session(seed: u64, gc_mode: GcMode) -> (Server, Vec<Author>) {
+    let (mut server, mut authors) = session(seed, gc_mode, 40);
     let mut random = Random::new(seed ^ 0x5e);
     for _ in 0..3 {
         for author in &authors {
@@ -102,8 +102,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn parts_of_a_split_document_rebuild_the_document(seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..4_000) {
-        let (server, authors) = large_session(seed, habit);
+    fn parts_of_a_split_document_rebuild_the_document(seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..4_000) {
+        let (server, authors) = large_session(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = check(&[], &whole, max);
         prop_assert!(parts.len() > 1);
@@ -113,9 +113,9 @@ proptest! {
 
     #[test]
     fn parts_of_a_split_diff_bring_a_document_up_to_date(
-        seed in any::<u64>(), habit in habit(), left in 0_usize..50, max in SMALL_PART_BYTES..4_000,
+        seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..50, max in SMALL_PART_BYTES..4_000,
     ) {
-        let (server, authors) = large_session(seed, habit);
+        let (server, authors) = large_session(seed, gc_mode);
         let left = left.min(server.log.len());
         let known = conclave_document::encode_state_vector(&clocks_of(&server, left));
         let vector = <StateVector as yrs::updates::decoder::Decode>::decode_v1(&known).expect("decodes");
@@ -126,14 +126,14 @@ proptest! {
     /// A client that has only the first parts makes edits, including between two pieces of a split block.
     #[test]
     fn edits_made_between_two_parts_converge_with_the_unsplit_update(
-        seed in any::<u64>(), habit in habit(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
+        seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
     ) {
-        let (_, authors) = large_session(seed, habit);
+        let (_, authors) = large_session(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = split(&whole, max).expect("splits");
         // Try client ids below and above those of the neighbouring blocks.
         for client in [2, 1 << 50] {
-            let late = Author::new(client, Habit::KeepsSubdocuments);
+            let late = Author::new(client, GcMode::KeepsSubdocuments);
             let (before, rest) = parts.split_at(after * parts.len() / 100);
             before.iter().for_each(|part| late.apply(part));
             let mut random = Random::new(seed ^ client);
@@ -150,7 +150,7 @@ proptest! {
     /// An editor without garbage collection sends deleted content. Removing that content must not change the document.
     #[test]
     fn collecting_deleted_content_before_sending_keeps_the_document_equal(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
-        let (_, authors) = large_session(seed, Habit::KeepsSubdocuments);
+        let (_, authors) = large_session(seed, GcMode::KeepsSubdocuments);
         let whole = authors[0].encode();
         let collected = collect(&whole);
         prop_assert!(collected.len() < whole.len());
@@ -164,7 +164,7 @@ proptest! {
 
     #[test]
     fn split_respects_any_size_limit_or_fails_with_too_large(seed in any::<u64>(), max in 0_usize..SMALL_PART_BYTES) {
-        let (_, authors) = session(seed, Habit::Collects, 30);
+        let (_, authors) = session(seed, GcMode::Collects, 30);
         let whole = authors[0].encode();
         match split(&whole, max) {
             Ok(_) => drop(check(&[], &whole, max)),
@@ -177,7 +177,7 @@ proptest! {
     /// `validate`.
     #[test]
     fn corrupted_update_is_split_into_valid_parts_or_rejected(seed in any::<u64>(), max in 0_usize..400) {
-        let (_, authors) = session(seed, Habit::Collects, 20);
+        let (_, authors) = session(seed, GcMode::Collects, 20);
         let mut random = Random::new(seed ^ 0x7a);
         for _ in 0..200 {
             let tampered = if random.below(2) == 0 { authors[0].encode() } else { authors[1].edit(&mut random) };
@@ -332,7 +332,7 @@ fn split_interleaves_two_clients_that_typed_alternately() {
 #[test]
 fn parts_never_exceed_the_maximum_update_size() {
     let mut replica = Replica::new(YjsClient(1 << 40));
-    let late = Author::new(9, Habit::Collects);
+    let late = Author::new(9, GcMode::Collects);
     replica.insert("text", 0, "between").expect("inserts");
     late.apply(&replica.diff(&Clocks::new()).expect("diff"));
     // Paste a large text into the middle of a word, then let another client edit the pasted text.
@@ -372,7 +372,7 @@ fn concurrent_insert_at_a_split_point_keeps_its_position() {
 /// Without garbage collection, a key's overwritten values merge into one block.
 #[test]
 fn splitting_overwritten_map_values_keeps_the_last_value() {
-    let author = Author::new(1, Habit::KeepsSubdocuments);
+    let author = Author::new(1, GcMode::KeepsSubdocuments);
     let map = author.doc.get_or_insert_map("map");
     for value in 0..100_i64 {
         map.insert(&mut author.doc.transact_mut(), "key", value);

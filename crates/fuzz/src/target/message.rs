@@ -1,7 +1,7 @@
 //! Fuzzes y-protocols messages (y-websocket and Hocuspocus dialects) and the tracking of awareness state.
 
 use bytes::Bytes;
-use conclave_y_protocols::awareness::{self, Heard, MAX_ENTRIES, Shown};
+use conclave_y_protocols::awareness::{self, LocalStates, MAX_ENTRIES, RemoteStates};
 use conclave_y_protocols::{Dialect, Message, MessageError};
 
 use super::{Outcome, Target};
@@ -114,7 +114,7 @@ fn said_again(dialect: &Dialect, message: Message<'_>) {
 
 /// Feeds in awareness updates from several editors, then checks that no state remains after they leave.
 fn remember(parts: &[Bytes]) {
-    let (mut heard, mut shown) = (Heard::default(), Shown::default());
+    let (mut heard, mut shown) = (RemoteStates::default(), LocalStates::default());
     for (source, part) in (0..SOURCES).cycle().zip(parts) {
         if let Some(told) = heard.hear(source, part) {
             assert!(can_be_read(&told), "an editor is told what is no awareness");

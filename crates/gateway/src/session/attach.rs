@@ -9,9 +9,9 @@ use tonic::Status;
 use tonic::body::Body;
 
 use crate::core::Core;
-use crate::course::{Course, Failed, STREAM_PATIENCE};
 use crate::frames::{Deframer, Run};
 use crate::pool::StreamGuard;
+use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
 use crate::session::CONNECT_PATH;
 use crate::wire::{self, Onward, Part, Read};
@@ -49,12 +49,12 @@ pub struct Lost {
 impl Attaching<'_> {
     /// Attaches to the leader with `hello`. `lost` is the previous host stream, if any.
     pub async fn attach(&self, hello: Bytes, lost: Option<Lost>) -> Result<Attached, Status> {
-        let (mut course, failed) = match lost {
-            None => (Course::new(self.core, self.shard, STREAM_PATIENCE), None),
-            Some(lost) => (Course::after(self.core, self.shard, STREAM_PATIENCE, lost.host), Some(lost.failed)),
+        let (mut retry_loop, failed) = match lost {
+            None => (RetryLoop::new(self.core, self.shard, STREAM_RETRY_TIMEOUT), None),
+            Some(lost) => (RetryLoop::after(self.core, self.shard, STREAM_RETRY_TIMEOUT, lost.host), Some(lost.failed)),
         };
-        let attached = course.open(failed, |host| self.attempt(host, hello.clone())).await?;
-        course.succeeded();
+        let attached = retry_loop.open(failed, |host| self.attempt(host, hello.clone())).await?;
+        retry_loop.succeeded();
         Ok(attached)
     }
 

@@ -99,7 +99,7 @@ impl Ledger {
         let entry = &mut self.frames[position];
         let class = entry.class;
         let frame = entry.frame.take()?;
-        self.budget.give_back(frame.len());
+        self.budget.release(frame.len());
         let load = self.load(class);
         load.frames -= 1;
         load.bytes -= frame.len();
@@ -163,7 +163,7 @@ impl Ledger {
 
 impl Drop for Ledger {
     fn drop(&mut self) {
-        self.budget.give_back(self.durable.bytes + self.transient.bytes);
+        self.budget.release(self.durable.bytes + self.transient.bytes);
     }
 }
 

@@ -20,9 +20,9 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
-use crate::course::Failed;
 use crate::frames::{PREFIX_BYTES, Run, framed};
 use crate::retry::{Failure, Refusal};
+use crate::retry_loop::Failed;
 use crate::routing::Router;
 use crate::session::attach::{Attached, Lost};
 use crate::session::ledger::FrameClass;
@@ -64,7 +64,7 @@ impl<'a> Relay<'a> {
     /// 2. the unanswered frames, so that their replies follow the earlier events;
     /// 3. the frames that the client sent after its Hello.
     pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
-        let resumed = session.standing.resume();
+        let resumed = session.active_requests.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
         let frames = stands.chain(session.ledger.unanswered()).chain(&resumed.credit);
         let (to_host, ended) = (parts_of(frames), resumed.ended);
@@ -164,11 +164,11 @@ impl<'a> Relay<'a> {
             let envelope = ClientEnvelope::peek(run.payload(message.clone()))
                 .map_err(|error| Stopped::End(End::Status(ApiError::from(error).into())))?;
             let class = if envelope.is_durable() { FrameClass::Durable } else { FrameClass::Transient };
-            let owed = envelope.sequence > 0
+            let expects_reply = envelope.sequence > 0
                 && self.session.ledger.keep(envelope.sequence, class, run.retain(message.clone()));
             if class == FrameClass::Transient {
                 let frame = run.payload(message.clone());
-                if let Some(ended) = self.session.standing.sent(&envelope, owed, frame) {
+                if let Some(ended) = self.session.active_requests.sent(&envelope, expects_reply, frame) {
                     self.session.ledger.append(ended, &run.retain(message));
                 }
             }
@@ -225,23 +225,23 @@ impl<'a> Relay<'a> {
     fn passes(&mut self, envelope: &ServerEnvelope<'_>) -> Result<bool, Stopped> {
         if envelope.reply_to > 0 {
             let Some(frame) = self.session.ledger.answer(envelope.reply_to) else { return Ok(!self.session.repeated) };
-            self.session.standing.answered(envelope.reply_to, envelope.body, &frame[PREFIX_BYTES..]);
+            self.session.active_requests.answered(envelope.reply_to, envelope.body, &frame[PREFIX_BYTES..]);
             return Ok(true);
         }
         match envelope.body {
             Some(Body { field: body::STATUS, .. }) if envelope.subscription > 0 => {
-                self.session.standing.subscription_ended(envelope.subscription);
+                self.session.active_requests.subscription_ended(envelope.subscription);
                 Ok(true)
             }
             // A status without `reply_to` or `subscription` means that reattaching the participant failed.
             Some(Body { field: body::STATUS, .. }) => {
-                self.session.standing.participant_ended();
+                self.session.active_requests.participant_ended();
                 Ok(true)
             }
             // The revision can be recorded now: the relay neither reads nor leaves the host until the client's stream
             // has this frame.
             _ if envelope.subscription > 0 && envelope.revision > 0 => {
-                self.session.standing.reached(envelope.subscription, envelope.revision);
+                self.session.active_requests.reached(envelope.subscription, envelope.revision);
                 Ok(true)
             }
             Some(Body { field: body::WELCOME, message }) => {

@@ -13,13 +13,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tokio_util::sync::PollSemaphore;
 
 use super::link::Link;
-use super::socket::{Gone, Heard, PING_INTERVAL};
-use super::{Admitted, Desk};
+use super::socket::{Gone, PING_INTERVAL, ReadResult};
+use super::{Admitted, SocketContext};
 
 /// The connection to an editor: a whole socket, or one document's channel on a shared socket.
-pub trait Editing {
+pub trait EditorConnection {
     /// Reads the next message. Cancel-safe: dropping the future loses no message.
-    fn read(&mut self) -> impl Future<Output = Heard> + Send;
+    fn read(&mut self) -> impl Future<Output = ReadResult> + Send;
     fn write(&mut self, messages: Vec<Vec<u8>>) -> impl Future<Output = Result<(), Gone>> + Send;
     fn ping(&mut self) -> impl Future<Output = Result<(), Gone>> + Send;
     /// Parses the bytes that [`read`](Self::read) returned.
@@ -27,25 +27,30 @@ pub trait Editing {
 }
 
 /// Serves the document until it is closed. Returns the close reason, or `None` if the editor disconnected.
-pub async fn serve<E: Editing>(
-    desk: &Desk,
+pub async fn serve<E: EditorConnection>(
+    ctx: &SocketContext,
     admitted: Admitted,
     dialect: Dialect,
     create: Option<bool>,
     end: &mut E,
 ) -> Option<Close> {
     let Admitted { caller, room, document, read_only } = admitted;
-    let mut link = match Link::open(&desk.core, &caller, &desk.headers) {
+    let mut link = match Link::open(&ctx.core, &caller, &ctx.headers) {
         Ok(link) => link,
         Err(status) => return Some(Close::of(status.code(), status.message())),
     };
-    let served = talk(desk, &mut link, EditorOptions { dialect, room, document, create, read_only }, end).await;
-    desk.core.leaving.spawn(link.leave());
+    let served = talk(ctx, &mut link, EditorOptions { dialect, room, document, create, read_only }, end).await;
+    ctx.core.leaving.spawn(link.leave());
     served.err()
 }
 
 /// Relays messages until the editor disconnects. An error is the reason for closing the document.
-async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, end: &mut E) -> Result<(), Close> {
+async fn talk<E: EditorConnection>(
+    ctx: &SocketContext,
+    link: &mut Link,
+    options: EditorOptions,
+    end: &mut E,
+) -> Result<(), Close> {
     let mut out = Outputs::default();
     let mut editor = Editor::open(options, &mut out);
     let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
@@ -53,7 +58,7 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
     let mut is_there = true;
     // A message too large for one push waits in `large` until `turns` yields a permit to process it.
     let mut large = None;
-    let mut turns = PollSemaphore::new(desk.core.large_messages.clone());
+    let mut turns = PollSemaphore::new(ctx.core.large_messages.clone());
     loop {
         editor.settle(&mut out);
         link.put(out.to_room.drain(..));
@@ -62,7 +67,7 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
         }
         if !out.to_editor.is_empty() {
             let writing = end.write(std::mem::take(&mut out.to_editor));
-            if let Err(Gone) = while_others_go_on(writing, large.is_some(), &mut turns).await {
+            if let Err(Gone) = write_without_holding_permit(writing, large.is_some(), &mut turns).await {
                 return Ok(());
             }
         }
@@ -75,25 +80,25 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
                 // Drain all messages that have already arrived, so that they are forwarded as one batch.
                 while let Some(heard) = next.take() {
                     match heard {
-                        Heard::Message(bytes) if bytes.len() > UPDATE_PART_BYTES => large = Some(bytes),
-                        Heard::Message(bytes) => hear(E::message, &mut editor, &bytes, &mut out),
-                        Heard::Gone => is_there = false,
-                        Heard::Refused(close) => out.close = Some(close),
+                        ReadResult::Message(bytes) if bytes.len() > UPDATE_PART_BYTES => large = Some(bytes),
+                        ReadResult::Message(bytes) => hear(E::message, &mut editor, &bytes, &mut out),
+                        ReadResult::Gone => is_there = false,
+                        ReadResult::Refused(close) => out.close = Some(close),
                     }
                     if is_there && out.close.is_none() && large.is_none() && editor.is_ready() {
                         next = end.read().now_or_never();
                     }
                 }
             }
-            Some((bytes, turn)) = its_turn(&mut large, &mut turns) => {
-                (editor, out) = hear_apart(turn, E::message, editor, bytes, out).await?;
+            Some((bytes, turn)) = acquire_large_message_permit(&mut large, &mut turns) => {
+                (editor, out) = process_large_message(turn, E::message, editor, bytes, out).await?;
             }
             frames = link.turn() => match frames {
                 Ok(frames) => {
                     for frame in frames {
                         editor.take(frame, &mut out);
-                        if editor.has_much_to_tell() {
-                            (editor, out) = settle_apart(editor, out).await?;
+                        if editor.has_large_outgoing_update() {
+                            (editor, out) = settle_on_blocking_thread(editor, out).await?;
                         }
                     }
                 }
@@ -101,10 +106,10 @@ async fn talk<E: Editing>(desk: &Desk, link: &mut Link, options: EditorOptions, 
                 Err(status) => out.close = Some(Close::of(status.code(), status.message())),
             },
             _ = ping.tick() => {
-                if let Err(Gone) = while_others_go_on(end.ping(), large.is_some(), &mut turns).await {
+                if let Err(Gone) = write_without_holding_permit(end.ping(), large.is_some(), &mut turns).await {
                     return Ok(());
                 }
-                if desk.authority.feature_level() > FeatureLevel::FIRST {
+                if ctx.authority.feature_level() > FeatureLevel::FIRST {
                     editor.set_upgraded();
                 }
                 editor.ping(&mut out);
@@ -124,7 +129,10 @@ fn hear(read: Read, editor: &mut Editor, bytes: &Bytes, out: &mut Outputs) {
 }
 
 /// Waits for a permit to process the large message, then returns both. Cancel-safe: the queue position is kept.
-async fn its_turn(large: &mut Option<Bytes>, turns: &mut PollSemaphore) -> Option<(Bytes, OwnedSemaphorePermit)> {
+async fn acquire_large_message_permit(
+    large: &mut Option<Bytes>,
+    turns: &mut PollSemaphore,
+) -> Option<(Bytes, OwnedSemaphorePermit)> {
     large.as_ref()?;
     let turn = poll_fn(|context| turns.poll_acquire(context)).await?;
     Some((large.take()?, turn))
@@ -132,7 +140,11 @@ async fn its_turn(large: &mut Option<Bytes>, turns: &mut PollSemaphore) -> Optio
 
 /// Waits for a write to a possibly slow editor. A large-message permit granted meanwhile is released to the next
 /// waiter.
-async fn while_others_go_on<T>(writing: impl Future<Output = T>, in_line: bool, turns: &mut PollSemaphore) -> T {
+async fn write_without_holding_permit<T>(
+    writing: impl Future<Output = T>,
+    in_line: bool,
+    turns: &mut PollSemaphore,
+) -> T {
     let mut writing = pin!(writing);
     tokio::select! {
         biased;
@@ -144,7 +156,7 @@ async fn while_others_go_on<T>(writing: impl Future<Output = T>, in_line: bool, 
 
 /// Processes a large message on a blocking thread while holding the permit. Splitting a malicious message can take
 /// seconds and hundreds of megabytes, so only one is processed at a time.
-async fn hear_apart(
+async fn process_large_message(
     turn: OwnedSemaphorePermit,
     read: Read,
     mut editor: Editor,
@@ -163,7 +175,7 @@ async fn hear_apart(
 
 /// Splits a document that is too large for one message on a blocking thread, which may take a tenth of a second. No
 /// permit is needed, because stored documents are already validated.
-async fn settle_apart(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
+async fn settle_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);
         (editor, out)
@@ -191,10 +203,10 @@ pub mod tests {
     /// A fake editor that sends one large message, and whose parser panics.
     struct Page(Option<Bytes>);
 
-    impl Editing for Page {
-        async fn read(&mut self) -> Heard {
+    impl EditorConnection for Page {
+        async fn read(&mut self) -> ReadResult {
             match self.0.take() {
-                Some(bytes) => Heard::Message(bytes),
+                Some(bytes) => ReadResult::Message(bytes),
                 None => pending().await,
             }
         }
@@ -213,15 +225,15 @@ pub mod tests {
     }
 
     /// Returns the context of a gateway that has no keys and no hosts.
-    pub fn desk() -> Desk {
+    pub fn ctx() -> SocketContext {
         let clock = Arc::new(ManualClock::default());
         let (_, table) = watch::channel(None);
         let core = Core::new(GatewayOptions::default(), clock.clone());
-        Desk { core, authority: Arc::new(Authority::new(table, clock, None)), headers: http::HeaderMap::new() }
+        SocketContext { core, authority: Arc::new(Authority::new(table, clock, None)), headers: http::HeaderMap::new() }
     }
 
     /// Serves the fake editor on a gateway without hosts, and returns the close code.
-    async fn served(desk: &Desk) -> Option<u16> {
+    async fn served(ctx: &SocketContext) -> Option<u16> {
         let claims = Claims {
             project: "demo".parse().unwrap(),
             participant: "ada".parse().unwrap(),
@@ -234,7 +246,7 @@ pub mod tests {
         let (room, document) = ("rooms/lab".to_owned(), "a".to_owned());
         let admitted = Admitted { caller, room, document, read_only: false };
         let mut page = Page(Some(vec![0; UPDATE_PART_BYTES + 1].into()));
-        serve(desk, admitted, Dialect::YWebsocket, None, &mut page).await.map(|close| close.code)
+        serve(ctx, admitted, Dialect::YWebsocket, None, &mut page).await.map(|close| close.code)
     }
 
     #[tokio::test]
@@ -244,7 +256,7 @@ pub mod tests {
         let mut turns = PollSemaphore::new(large_messages.clone());
         assert!(poll_fn(|context| turns.poll_acquire(context)).now_or_never().is_none(), "it is in the line");
         let (read, reading) = oneshot::channel::<()>();
-        let mut writing = pin!(while_others_go_on(reading, true, &mut turns));
+        let mut writing = pin!(write_without_holding_permit(reading, true, &mut turns));
         assert!(writing.as_mut().now_or_never().is_none());
         drop(held);
         assert!(large_messages.acquire().now_or_never().is_none(), "it is the editor's first");
@@ -268,20 +280,21 @@ pub mod tests {
         let update = [&[1, 1, 1, 0, 4, 1, 1, b't', 0x80, 0x80, 0x40][..], &[b'x'; 1 << 20], &[0]].concat();
         let message = [&[0, 2, 0x8c, 0x80, 0x40], &update[..]].concat();
         let turn = Arc::new(Semaphore::new(1)).acquire_owned().await.unwrap();
-        let heard = hear_apart(turn, <Socket as Editing>::message, editor, message.into(), out).await;
+        let heard =
+            process_large_message(turn, <Socket as EditorConnection>::message, editor, message.into(), out).await;
         let frames = heard.unwrap().1.to_room;
         assert!(frames.iter().any(|frame| matches!(frame.body, Some(client_frame::Body::PushUpdate(_)))), "{frames:?}");
     }
 
     #[tokio::test]
     async fn panic_while_processing_a_message_closes_with_internal_error() {
-        assert_eq!(served(&desk()).await, Some(Close::INTERNAL));
+        assert_eq!(served(&ctx()).await, Some(Close::INTERNAL));
     }
 
     #[tokio::test(start_paused = true)]
     async fn editor_waiting_for_a_large_message_permit_still_gets_the_session_status() {
-        let desk = desk();
-        let _turn_of_another = desk.core.large_messages.acquire().await.unwrap();
-        assert_eq!(served(&desk).await, Some(Close::TRY_AGAIN), "the session's last word");
+        let ctx = ctx();
+        let _turn_of_another = ctx.core.large_messages.acquire().await.unwrap();
+        assert_eq!(served(&ctx).await, Some(Close::TRY_AGAIN), "the session's last word");
     }
 }

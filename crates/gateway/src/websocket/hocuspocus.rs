@@ -12,9 +12,9 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::closing;
-use super::document::{self, Editing};
-use super::socket::{Gone, Heard, PING_INTERVAL, Socket};
-use super::{Admitted, Desk};
+use super::document::{self, EditorConnection};
+use super::socket::{Gone, PING_INTERVAL, ReadResult, Socket};
+use super::{Admitted, SocketContext};
 use crate::auth::Caller;
 
 /// Maximum number of open documents per socket.
@@ -33,10 +33,10 @@ const WAITING_OUT: usize = 64;
 /// Ends the document name. The suffix after it distinguishes two editors on one page.
 const NAME_END: char = '\0';
 
-pub async fn serve(desk: Arc<Desk>, room: &str, socket: Socket) {
+pub async fn serve(ctx: Arc<SocketContext>, room: &str, socket: Socket) {
     let (to_socket, from_documents) = mpsc::channel(WAITING_OUT);
     let serving = Serving {
-        desk,
+        ctx,
         room,
         socket,
         documents: HashMap::new(),
@@ -57,7 +57,7 @@ pub async fn serve(desk: Arc<Desk>, room: &str, socket: Socket) {
 type Left = (Dialect, Option<Close>);
 
 struct Serving<'a> {
-    desk: Arc<Desk>,
+    ctx: Arc<SocketContext>,
     room: &'a str,
     socket: Socket,
     /// Open documents, keyed by the name that the editor sends.
@@ -83,13 +83,13 @@ struct Serving<'a> {
 impl Serving<'_> {
     async fn run(mut self) {
         let turned = self.turn().await;
-        let Serving { desk, socket, documents, held, mut tasks, from_documents, provider, .. } = self;
+        let Serving { ctx, socket, documents, held, mut tasks, from_documents, provider, .. } = self;
         // Dropping the channels makes each document's session end cleanly.
         drop((documents, held, from_documents));
         let leaving = async { while tasks.join_next().await.is_some() {} };
         let closing = async {
             if let Err(Some(close)) = turned {
-                closing::close(&desk.core, socket, None, provider.close_socket(close)).await;
+                closing::close(&ctx.core, socket, None, provider.close_socket(close)).await;
             }
         };
         tokio::join!(leaving, closing);
@@ -97,17 +97,17 @@ impl Serving<'_> {
 
     /// Runs until the socket ends. The error holds the close reason if the gateway must close the socket.
     async fn turn(&mut self) -> Result<(), Option<Close>> {
-        let silent_until = Instant::now() + self.desk.core.options.first_token_within;
+        let silent_until = Instant::now() + self.ctx.core.options.first_token_within;
         let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
         ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 heard = self.socket.read(), if self.held.is_none() => match heard {
-                    Heard::Message(bytes) => self.hear(bytes).await?,
-                    Heard::Gone => return Err(None),
-                    Heard::Refused(close) => return Err(Some(close)),
+                    ReadResult::Message(bytes) => self.hear(bytes).await?,
+                    ReadResult::Gone => return Err(None),
+                    ReadResult::Refused(close) => return Err(Some(close)),
                 },
-                room = room_for(self.held.as_ref()), if self.held.is_some() => {
+                room = reserve_space(self.held.as_ref()), if self.held.is_some() => {
                     let held = self.held.take();
                     held.into_iter().zip(room).for_each(|((inbox, bytes), room)| inbox.put(bytes, room));
                 }
@@ -180,7 +180,7 @@ impl Serving<'_> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
         let admitted = match has_room {
-            true => self.desk.admit(self.room, path, token),
+            true => self.ctx.admit(self.room, path, token),
             false => Err(Close::new(Close::FORBIDDEN, "too many documents are open on this socket")),
         };
         let dialect = Dialect::Hocuspocus { name: name.to_owned() };
@@ -219,9 +219,9 @@ impl Serving<'_> {
         let (inbox, messages) = Inbox::new(self.large.clone());
         let caller = admitted.caller.clone();
         let mut end = Share { messages, to_socket: self.to_socket.clone() };
-        let desk = self.desk.clone();
+        let ctx = self.ctx.clone();
         let task = self.tasks.spawn(async move {
-            let close = document::serve(&desk, admitted, dialect.clone(), None, &mut end).await;
+            let close = document::serve(&ctx, admitted, dialect.clone(), None, &mut end).await;
             (dialect, close)
         });
         self.names.insert(task.id(), name.to_owned());
@@ -264,10 +264,10 @@ struct Document {
 }
 
 /// A message queued for a document, with its queue permits.
-type Waiting = (Bytes, Room);
+type Waiting = (Bytes, QueuePermits);
 
 /// The permits that one queued message holds.
-struct Room {
+struct QueuePermits {
     /// Released when the document's task reads the message.
     _waiting: OwnedSemaphorePermit,
     /// For a large message, released when the last reference to its bytes is dropped.
@@ -301,28 +301,28 @@ impl Inbox {
         (Inbox { messages, room: Arc::new(Semaphore::new(WAITING_IN_BYTES)), large }, waiting)
     }
 
-    async fn room_for(&self, bytes: usize) -> Option<Room> {
+    async fn reserve_space(&self, bytes: usize) -> Option<QueuePermits> {
         let part = bytes.clamp(WAITING_IN_BYTES / WAITING_IN, WAITING_IN_BYTES);
         let waiting = self.room.clone().acquire_many_owned(part as u32).await.ok()?;
         let large = match bytes > UPDATE_PART_BYTES {
             true => Some(self.large.clone().acquire_owned().await.ok()?),
             false => None,
         };
-        Some(Room { _waiting: waiting, large })
+        Some(QueuePermits { _waiting: waiting, large })
     }
 
     /// Queues a message. The permits guarantee that the channel has capacity. If the task has ended, the message is
     /// dropped, and the socket's loop reports the task's result.
-    fn put(&self, bytes: Bytes, room: Room) {
+    fn put(&self, bytes: Bytes, room: QueuePermits) {
         let _ = self.messages.try_send((bytes, room));
     }
 }
 
 /// Waits for queue space for the held message. Returns `None` if its document is closed.
-async fn room_for(held: Option<&(Inbox, Bytes)>) -> Option<Room> {
+async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
     let (inbox, bytes) = held?;
     tokio::select! {
-        room = inbox.room_for(bytes.len()) => room,
+        room = inbox.reserve_space(bytes.len()) => room,
         () = inbox.messages.closed() => None,
     }
 }
@@ -333,10 +333,10 @@ struct Share {
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
 }
 
-impl Editing for Share {
-    async fn read(&mut self) -> Heard {
-        let Some((bytes, room)) = self.messages.recv().await else { return Heard::Gone };
-        Heard::Message(match room.large {
+impl EditorConnection for Share {
+    async fn read(&mut self) -> ReadResult {
+        let Some((bytes, room)) = self.messages.recv().await else { return ReadResult::Gone };
+        ReadResult::Message(match room.large {
             Some(place) => Bytes::from_owner(Large { bytes, _place: place }),
             None => bytes,
         })
@@ -368,7 +368,7 @@ mod tests {
     use tokio_tungstenite::tungstenite::protocol::Role;
 
     use super::*;
-    use crate::websocket::document::tests::desk;
+    use crate::websocket::document::tests::ctx;
 
     /// Buffer size of the in-memory connection between provider and socket.
     const LINE_BYTES: usize = 1 << 10;
@@ -380,7 +380,7 @@ mod tests {
     /// Connects a WebSocket client to a gateway that has no token keys.
     async fn page() -> (Page, JoinHandle<()>) {
         let (near, far) = duplex(LINE_BYTES);
-        let serving = tokio::spawn(serve(Arc::new(desk()), "lab", Socket::new(near)));
+        let serving = tokio::spawn(serve(Arc::new(ctx()), "lab", Socket::new(near)));
         (Page::from_raw_socket(far, Role::Client, None).await, serving)
     }
 
@@ -441,16 +441,16 @@ mod tests {
         let mut share = Share { messages, to_socket: mpsc::channel(1).0 };
         let bytes = Bytes::from(vec![7; UPDATE_PART_BYTES + 1]);
         let put = |inbox: &Inbox, bytes: &Bytes| {
-            let room = inbox.room_for(bytes.len()).now_or_never().flatten();
+            let room = inbox.reserve_space(bytes.len()).now_or_never().flatten();
             room.map(|room| inbox.put(bytes.clone(), room))
         };
         assert!(put(&one, &bytes).is_some());
         assert!(put(&other, &bytes).is_none());
         assert!(put(&other, &bytes.slice(1..)).is_some(), "one that is not too large goes on");
-        let Some(Heard::Message(heard)) = share.read().now_or_never() else { panic!("nothing was heard") };
+        let Some(ReadResult::Message(heard)) = share.read().now_or_never() else { panic!("nothing was heard") };
         assert_eq!(heard, bytes);
         assert!(put(&other, &bytes).is_none(), "it is being read");
         drop(heard);
-        assert!(one.room_for(bytes.len()).now_or_never().is_some());
+        assert!(one.reserve_space(bytes.len()).now_or_never().is_some());
     }
 }

@@ -12,19 +12,19 @@ use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::tungstenite::Error;
 
 /// Idle timeouts for a peer that accepts no data, and for a peer that sends no data.
-const TAKING_WITHIN: Duration = Duration::from_secs(40);
-const SAYING_WITHIN: Duration = Duration::from_secs(60);
+const WRITE_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
+const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Line {
     connection: Box<dyn Connection>,
-    saying: Patience,
-    taking: Patience,
+    reading: IdleTimeout,
+    writing: IdleTimeout,
 }
 
 impl Line {
     pub fn new(connection: impl Connection) -> Line {
-        let (saying, taking) = (Patience::new(SAYING_WITHIN), Patience::new(TAKING_WITHIN));
-        Line { connection: Box::new(connection), saying, taking }
+        let (reading, writing) = (IdleTimeout::new(READ_IDLE_TIMEOUT), IdleTimeout::new(WRITE_IDLE_TIMEOUT));
+        Line { connection: Box::new(connection), reading, writing }
     }
 
     /// Retries `attempt` until it no longer returns `WouldBlock`. Cancel-safe if `attempt` is.
@@ -56,7 +56,7 @@ impl Read for Now<'_, '_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let mut bytes = ReadBuf::new(bytes);
         let read = Pin::new(&mut self.line.connection).poll_read(self.context, &mut bytes);
-        now(self.line.saying.with(read, self.context))?;
+        now(self.line.reading.with(read, self.context))?;
         Ok(bytes.filled().len())
     }
 }
@@ -64,11 +64,11 @@ impl Read for Now<'_, '_> {
 impl Write for Now<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = Pin::new(&mut self.line.connection).poll_write(self.context, bytes);
-        if written.is_ready() && self.line.taking.end.is_some() {
+        if written.is_ready() && self.line.writing.end.is_some() {
             // A peer that accepts data after a blocked write is alive, so reset the read timeout too.
-            self.line.saying.end = None;
+            self.line.reading.end = None;
         }
-        now(self.line.taking.with(written, self.context))
+        now(self.line.writing.with(written, self.context))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -84,7 +84,7 @@ fn now<T>(polled: Poll<io::Result<T>>) -> io::Result<T> {
 }
 
 /// An idle timeout for one direction of a connection.
-struct Patience {
+struct IdleTimeout {
     limit: Duration,
     /// Deadline of the current wait, or `None` if no operation is pending.
     end: Option<Instant>,
@@ -92,9 +92,9 @@ struct Patience {
     timer: Pin<Box<Sleep>>,
 }
 
-impl Patience {
-    fn new(limit: Duration) -> Patience {
-        Patience { limit, end: None, timer: Box::pin(sleep(limit)) }
+impl IdleTimeout {
+    fn new(limit: Duration) -> IdleTimeout {
+        IdleTimeout { limit, end: None, timer: Box::pin(sleep(limit)) }
     }
 
     /// Passes `polled` through, but returns `TimedOut` once the operation has been pending for longer than the limit.

@@ -22,7 +22,7 @@ use crate::wire::{self, Part, Read};
 const MAX_WAITING_BYTES: usize = 256 << 10;
 
 /// Timeout for closing a session.
-const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Link {
     to_session: mpsc::Sender<Part>,
@@ -83,7 +83,7 @@ impl Link {
             while matches!(wire::read(&mut self.body).await, Read::Data(_)) {}
             Ok::<_, mpsc::error::SendError<Part>>(())
         };
-        let _ = tokio::time::timeout(LEAVE_WITHIN, leaving).await;
+        let _ = tokio::time::timeout(LEAVE_TIMEOUT, leaving).await;
     }
 
     fn frames(&mut self, bytes: Bytes) -> Result<Vec<ServerFrame>, Status> {

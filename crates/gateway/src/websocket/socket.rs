@@ -23,7 +23,7 @@ const MAX_EARLY_MESSAGE_BYTES: usize = 2 * MAX_AWARENESS_BYTES;
 const READ_BUFFER_BYTES: usize = 4 << 10;
 /// Interval between pings to the peer.
 pub const PING_INTERVAL: Duration = Duration::from_secs(15);
-const CLOSE_WITHIN: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The peer disconnected or timed out.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct Gone;
 
 /// The result of reading from the socket.
 #[derive(Debug)]
-pub enum Heard {
+pub enum ReadResult {
     Message(Bytes),
     Gone,
     /// The peer violated the protocol. Close the socket with this reason.
@@ -66,21 +66,21 @@ impl Socket {
     }
 
     /// Reads the next message. Cancel-safe: dropping the future loses no message.
-    pub async fn read(&mut self) -> Heard {
+    pub async fn read(&mut self) -> ReadResult {
         loop {
             return match self.line.until_done(|now| self.frames.read(now)).await {
-                Ok(Message::Binary(bytes)) => Heard::Message(bytes),
+                Ok(Message::Binary(bytes)) => ReadResult::Message(bytes),
                 // Keep reading after a close frame, which makes the library answer it.
                 Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_) | Message::Close(_)) => continue,
                 Ok(Message::Text(_)) => {
-                    Heard::Refused(Close::new(Close::MALFORMED, "messages of y-protocols are binary"))
+                    ReadResult::Refused(Close::new(Close::MALFORMED, "messages of y-protocols are binary"))
                 }
                 Err(Error::Capacity(CapacityError::MessageTooLong { size, max_size })) => {
                     self.is_overrun = true;
                     let reason = format!("a message of {size} bytes is over the limit of {max_size} bytes");
-                    Heard::Refused(Close::new(Close::TOO_LARGE, reason))
+                    ReadResult::Refused(Close::new(Close::TOO_LARGE, reason))
                 }
-                Err(_) => Heard::Gone,
+                Err(_) => ReadResult::Gone,
             };
         }
     }
@@ -105,7 +105,7 @@ impl Socket {
         let lingering = async {
             self.write(last).await?;
             while !self.is_overrun {
-                if let Heard::Gone = self.read().await {
+                if let ReadResult::Gone = self.read().await {
                     return Err(Gone);
                 }
             }
@@ -131,7 +131,7 @@ impl Socket {
             Ok::<_, Gone>(())
         };
         // Best effort: ignore a peer that does not complete the close.
-        let _ = timeout(CLOSE_WITHIN, closing).await;
+        let _ = timeout(CLOSE_TIMEOUT, closing).await;
     }
 
     /// Buffers a message for sending. If the write buffer is full, waits for it to be flushed.
@@ -218,7 +218,7 @@ mod tests {
             }
         };
         let (heard, ()) = tokio::join!(socket.read(), saying);
-        assert!(matches!(heard, Heard::Message(bytes) if bytes.len() == STEP_BYTES * STEPS));
-        assert!(matches!(socket.read().await, Heard::Gone), "it says nothing more");
+        assert!(matches!(heard, ReadResult::Message(bytes) if bytes.len() == STEP_BYTES * STEPS));
+        assert!(matches!(socket.read().await, ReadResult::Gone), "it says nothing more");
     }
 }

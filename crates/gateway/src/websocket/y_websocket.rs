@@ -2,28 +2,28 @@
 
 use conclave_y_protocols::{Dialect, Message, MessageError};
 
-use super::Desk;
+use super::SocketContext;
 use super::closing;
-use super::document::{self, Editing};
+use super::document::{self, EditorConnection};
 use super::handshake::Asked;
-use super::socket::{Gone, Heard, Socket};
+use super::socket::{Gone, ReadResult, Socket};
 
-pub async fn serve(desk: &Desk, asked: Asked, mut socket: Socket) {
-    let close = match desk.admit(&asked.room, &asked.document, &asked.token) {
+pub async fn serve(ctx: &SocketContext, asked: Asked, mut socket: Socket) {
+    let close = match ctx.admit(&asked.room, &asked.document, &asked.token) {
         Ok(admitted) => {
             socket.trust();
-            document::serve(desk, admitted, Dialect::YWebsocket, asked.create, &mut socket).await
+            document::serve(ctx, admitted, Dialect::YWebsocket, asked.create, &mut socket).await
         }
         Err(close) => Some(close),
     };
     if let Some(close) = close {
         let denied = close.is_final().then(|| Dialect::YWebsocket.denied(&close.reason));
-        closing::close(&desk.core, socket, denied, close).await;
+        closing::close(&ctx.core, socket, denied, close).await;
     }
 }
 
-impl Editing for Socket {
-    async fn read(&mut self) -> Heard {
+impl EditorConnection for Socket {
+    async fn read(&mut self) -> ReadResult {
         Socket::read(self).await
     }
 

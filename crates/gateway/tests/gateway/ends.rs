@@ -14,7 +14,7 @@ use crate::subscriptions::welcome;
 use crate::{frame, hello, in_time, next};
 
 /// Test fixture: a session on the first of two hosts, with a client connection that the test can break.
-struct Stage {
+struct Fixture {
     hosts: [ScriptedHost; 2],
     front: Front,
     connection: JoinHandle<()>,
@@ -24,8 +24,8 @@ struct Stage {
     call: Call,
 }
 
-impl Stage {
-    async fn set() -> Stage {
+impl Fixture {
+    async fn set() -> Fixture {
         let mut hosts = [ScriptedHost::start().await, ScriptedHost::start().await];
         let addresses = hosts.iter().map(|host| host.address.clone()).collect();
         let front = Front::start(addresses, GatewayOptions::default()).await;
@@ -35,7 +35,7 @@ impl Stage {
         next(&mut stream).await;
         frames.send(frame(1)).await.unwrap();
         assert_eq!(call.read::<ClientFrame>().await, frame(1));
-        Stage { hosts, front, connection, frames, stream, cancel, call }
+        Fixture { hosts, front, connection, frames, stream, cancel, call }
     }
 }
 
@@ -54,49 +54,49 @@ async fn cuttable(to: String) -> (String, JoinHandle<()>) {
 
 #[tokio::test]
 async fn client_half_close_is_forwarded_to_the_host() {
-    let mut stage = Stage::set().await;
-    drop(stage.frames);
-    assert!(stage.call.ended().await);
-    stage.call.end(tonic::Status::ok("")).await;
-    assert!(in_time(stage.stream.message()).await.unwrap().is_none());
+    let mut fixture = Fixture::set().await;
+    drop(fixture.frames);
+    assert!(fixture.call.ended().await);
+    fixture.call.end(tonic::Status::ok("")).await;
+    assert!(in_time(fixture.stream.message()).await.unwrap().is_none());
 }
 
 #[tokio::test]
 async fn client_half_close_is_forwarded_again_after_failover() {
-    let mut stage = Stage::set().await;
-    drop(stage.frames);
-    assert!(stage.call.ended().await);
-    stage.call.follow(&stage.hosts[1]).await;
-    let mut call = welcome(&mut stage.hosts[1]).await;
+    let mut fixture = Fixture::set().await;
+    drop(fixture.frames);
+    assert!(fixture.call.ended().await);
+    fixture.call.follow(&fixture.hosts[1]).await;
+    let mut call = welcome(&mut fixture.hosts[1]).await;
     assert_eq!(call.read::<ClientFrame>().await, frame(1), "it is still owed a reply");
     assert!(call.ended().await);
 }
 
 #[tokio::test]
 async fn broken_client_connection_resets_the_host_stream() {
-    let mut stage = Stage::set().await;
-    stage.connection.abort();
-    assert!(!stage.call.ended().await);
+    let mut fixture = Fixture::set().await;
+    fixture.connection.abort();
+    assert!(!fixture.call.ended().await);
 }
 
 #[tokio::test]
 async fn client_cancellation_resets_the_host_stream() {
-    let mut stage = Stage::set().await;
-    stage.cancel.cancel();
-    assert!(!stage.call.ended().await);
+    let mut fixture = Fixture::set().await;
+    fixture.cancel.cancel();
+    assert!(!fixture.call.ended().await);
 }
 
 #[tokio::test]
 async fn gateway_shutdown_resets_the_host_stream() {
-    let mut stage = Stage::set().await;
-    stage.front.stop.cancel();
-    assert!(!stage.call.ended().await);
+    let mut fixture = Fixture::set().await;
+    fixture.front.stop.cancel();
+    assert!(!fixture.call.ended().await);
 }
 
 #[tokio::test]
 async fn failover_resets_the_stream_to_the_old_host() {
-    let mut stage = Stage::set().await;
-    stage.call.follow(&stage.hosts[1]).await;
-    welcome(&mut stage.hosts[1]).await;
-    assert!(!stage.call.ended().await);
+    let mut fixture = Fixture::set().await;
+    fixture.call.follow(&fixture.hosts[1]).await;
+    welcome(&mut fixture.hosts[1]).await;
+    assert!(!fixture.call.ended().await);
 }

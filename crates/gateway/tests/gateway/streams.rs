@@ -24,20 +24,20 @@ use crate::front::{Front, signed_request};
 use crate::in_time;
 use crate::scripted::{Call, ScriptedHost, framed};
 
-struct Stage {
+struct Fixture {
     hosts: [ScriptedHost; 3],
     front: Front,
 }
 
-impl Stage {
-    async fn set() -> Stage {
-        Stage::with(GatewayOptions::default()).await
+impl Fixture {
+    async fn set() -> Fixture {
+        Fixture::with(GatewayOptions::default()).await
     }
 
-    async fn with(options: GatewayOptions) -> Stage {
+    async fn with(options: GatewayOptions) -> Fixture {
         let hosts = [ScriptedHost::start().await, ScriptedHost::start().await, ScriptedHost::start().await];
         let front = Front::start(hosts.iter().map(|host| host.address.clone()).collect(), options).await;
-        Stage { hosts, front }
+        Fixture { hosts, front }
     }
 
     async fn messaging(&self) -> MessagingServiceClient<Channel> {
@@ -72,9 +72,9 @@ async fn end<T: std::fmt::Debug>(stream: &mut Streaming<T>) -> Status {
 
 #[tokio::test]
 async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
-    let mut stage = Stage::set().await;
-    let mut stream = stage.follow(3).await;
-    let mut first = stage.hosts[0].call().await;
+    let mut fixture = Fixture::set().await;
+    let mut stream = fixture.follow(3).await;
+    let mut first = fixture.hosts[0].call().await;
     assert_eq!(first.path, "/conclave.v1.MessagingService/FollowMessages");
     let asked: FollowMessagesRequest = first.read().await;
     assert_eq!((asked.parent.as_str(), asked.after_revision), ("rooms/lab", 3));
@@ -85,7 +85,7 @@ async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
         first.send(element).await;
         assert_eq!(next(&mut stream).await, *element);
     }
-    let [_, second_host, third_host] = &mut stage.hosts;
+    let [_, second_host, third_host] = &mut fixture.hosts;
     first.follow(second_host).await;
 
     let mut second = second_host.call().await;
@@ -109,9 +109,9 @@ async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
 
 #[tokio::test]
 async fn stream_without_elements_is_reopened_with_the_original_request() {
-    let mut stage = Stage::set().await;
-    let mut stream = stage.follow(3).await;
-    let [first_host, second_host, _] = &mut stage.hosts;
+    let mut fixture = Fixture::set().await;
+    let mut stream = fixture.follow(3).await;
+    let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     first.read::<FollowMessagesRequest>().await;
     first.follow(second_host).await;
@@ -123,14 +123,14 @@ async fn stream_without_elements_is_reopened_with_the_original_request() {
 
 #[tokio::test]
 async fn stream_without_a_cursor_restarts_after_failover() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let request = ReceiveEphemeralRequest { parent: "rooms/lab".to_owned(), participant_uid: "uid".to_owned() };
-    let mut messaging = stage.messaging().await;
+    let mut messaging = fixture.messaging().await;
     let listening = messaging.receive_ephemeral(signed_request(request.clone()));
     let mut stream = in_time(listening).await.unwrap().into_inner();
     let body = Some(receive_ephemeral_response::Body::Live(Live::default()));
     let element = ReceiveEphemeralResponse { revision: 0, body };
-    let [first_host, second_host, _] = &mut stage.hosts;
+    let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.read::<ReceiveEphemeralRequest>().await, request);
     first.send(&element).await;
@@ -144,7 +144,7 @@ async fn stream_without_a_cursor_restarts_after_failover() {
 
 #[tokio::test]
 async fn consumer_keeps_its_stream_id_after_failover() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let request = ConsumeItemsRequest {
         parent: "rooms/lab/queues/jobs".to_owned(),
         consumer: String::new(),
@@ -161,9 +161,9 @@ async fn consumer_keeps_its_stream_id_after_failover() {
         let body = Some(consume_items_response::Body::Live(Live::default()));
         ConsumeItemsResponse { revision: 0, body }
     };
-    let mut queues = QueueServiceClient::new(stage.front.channel().await);
+    let mut queues = QueueServiceClient::new(fixture.front.channel().await);
     let mut stream = in_time(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
-    let [first_host, second_host, third_host] = &mut stage.hosts;
+    let [first_host, second_host, third_host] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.path, "/conclave.v1.QueueService/ConsumeItems");
     assert_eq!(first.read::<ConsumeItemsRequest>().await, request);
@@ -194,12 +194,12 @@ async fn consumer_keeps_its_stream_id_after_failover() {
 }
 
 /// Opens a consumer's stream and reads its first element.
-async fn consumed(stage: &mut Stage) -> (ConsumeItemsRequest, Streaming<ConsumeItemsResponse>, Call) {
+async fn consumed(fixture: &mut Fixture) -> (ConsumeItemsRequest, Streaming<ConsumeItemsResponse>, Call) {
     let (parent, consumer) = ("rooms/lab/queues/jobs".to_owned(), "worker".to_owned());
     let request = ConsumeItemsRequest { parent, consumer, window: 7, lease: None };
-    let mut queues = QueueServiceClient::new(stage.front.channel().await);
+    let mut queues = QueueServiceClient::new(fixture.front.channel().await);
     let mut stream = in_time(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
-    let mut call = stage.hosts[0].call().await;
+    let mut call = fixture.hosts[0].call().await;
     let live = consume_items_response::Body::Live(Live::default());
     let element = ConsumeItemsResponse { revision: 0, body: Some(live) };
     call.send(&element).await;
@@ -209,11 +209,11 @@ async fn consumed(stage: &mut Stage) -> (ConsumeItemsRequest, Streaming<ConsumeI
 
 #[tokio::test]
 async fn gateway_reports_disconnect_of_a_consumers_client_to_the_leader() {
-    let mut stage = Stage::set().await;
-    let (request, stream, mut call) = consumed(&mut stage).await;
+    let mut fixture = Fixture::set().await;
+    let (request, stream, mut call) = consumed(&mut fixture).await;
     drop(stream);
     call.left().await;
-    let [first_host, second_host, _] = &mut stage.hosts;
+    let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first_report = first_host.call().await;
     assert_eq!(first_report.path, "/conclave.internal.v1.ConsumerService/ReportDisconnect");
     assert_eq!(first_report.read::<ConsumeItemsRequest>().await, request);
@@ -226,23 +226,23 @@ async fn gateway_reports_disconnect_of_a_consumers_client_to_the_leader() {
 
 #[tokio::test]
 async fn stopping_gateway_reports_no_disconnect() {
-    let mut stage = Stage::set().await;
-    let (_, mut stream, mut call) = consumed(&mut stage).await;
-    stage.front.stop.cancel();
+    let mut fixture = Fixture::set().await;
+    let (_, mut stream, mut call) = consumed(&mut fixture).await;
+    fixture.front.stop.cancel();
     assert_eq!(reason_of(&end(&mut stream).await), Some(ErrorReason::Draining));
     call.left().await;
     drop(stream);
-    in_time(stage.front.served).await.unwrap();
-    assert!(stage.hosts.iter().all(ScriptedHost::is_idle));
+    in_time(fixture.front.served).await.unwrap();
+    assert!(fixture.hosts.iter().all(ScriptedHost::is_idle));
 }
 
 #[tokio::test]
 async fn document_deleted_during_failover_is_not_recreated() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let request = OpenDocumentRequest { name: "rooms/lab/documents/notes".to_owned(), ..Default::default() };
-    let mut documents = DocumentServiceClient::new(stage.front.channel().await);
+    let mut documents = DocumentServiceClient::new(fixture.front.channel().await);
     let mut stream = in_time(documents.open_document(signed_request(request.clone()))).await.unwrap().into_inner();
-    let [first_host, second_host, _] = &mut stage.hosts;
+    let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.read::<OpenDocumentRequest>().await, request);
     let body = Some(open_document_response::Body::Live(Live::default()));
@@ -259,15 +259,15 @@ async fn document_deleted_during_failover_is_not_recreated() {
 
 #[tokio::test]
 async fn host_error_on_a_stream_is_forwarded_to_the_client() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let refusal = || Status::from(ApiError::new(ErrorReason::RoomNotFound, "the room does not exist"));
-    let mut stream = stage.follow(0).await;
-    stage.hosts[0].call().await.end(refusal()).await;
+    let mut stream = fixture.follow(0).await;
+    fixture.hosts[0].call().await.end(refusal()).await;
     let status = end(&mut stream).await;
     assert_eq!((status.code(), status.details()), (refusal().code(), refusal().details()));
     // The error also reaches the client after the stream has delivered elements.
-    let mut stream = stage.follow(0).await;
-    let mut call = stage.hosts[0].call().await;
+    let mut stream = fixture.follow(0).await;
+    let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
     call.end(refusal()).await;
     assert_eq!(next(&mut stream).await, live(4));
@@ -276,10 +276,10 @@ async fn host_error_on_a_stream_is_forwarded_to_the_client() {
 
 #[tokio::test]
 async fn invalid_stream_requests_are_rejected_by_the_gateway() {
-    let stage = Stage::set().await;
+    let fixture = Fixture::set().await;
     for (parent, reason) in [("", ErrorReason::NameInvalid), ("rooms/No Room", ErrorReason::NameInvalid)] {
         let request = FollowMessagesRequest { parent: parent.to_owned(), after_revision: 0 };
-        let mut messaging = stage.messaging().await;
+        let mut messaging = fixture.messaging().await;
         let refused = in_time(messaging.follow_messages(signed_request(request))).await.unwrap_err();
         assert_eq!(reason_of(&refused), Some(reason), "{parent:?}");
     }
@@ -287,14 +287,14 @@ async fn invalid_stream_requests_are_rejected_by_the_gateway() {
 
 #[tokio::test]
 async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
-    let mut stage = Stage::set().await;
-    stage.front.announce(0, 1);
-    let mut stream = stage.follow(0).await;
-    let mut hanging = stage.hosts[0].call().await;
+    let mut fixture = Fixture::set().await;
+    fixture.front.announce(0, 1);
+    let mut stream = fixture.follow(0).await;
+    let mut hanging = fixture.hosts[0].call().await;
     hanging.send(&live(4)).await;
     assert_eq!(next(&mut stream).await, live(4));
-    stage.front.announce(1, 2);
-    let mut second = stage.hosts[1].call().await;
+    fixture.front.announce(1, 2);
+    let mut second = fixture.hosts[1].call().await;
     assert_eq!(second.read::<FollowMessagesRequest>().await.after_revision, 4);
     hanging.left().await;
     second.send(&live(5)).await;
@@ -304,9 +304,9 @@ async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
 #[tokio::test]
 async fn idle_stream_gets_empty_batches() {
     let options = GatewayOptions { max_stream_idle: Duration::from_millis(50), ..Default::default() };
-    let mut stage = Stage::with(options).await;
-    let mut stream = stage.follow(0).await;
-    let mut call = stage.hosts[0].call().await;
+    let mut fixture = Fixture::with(options).await;
+    let mut stream = fixture.follow(0).await;
+    let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
     // An empty batch may come first if the host was slow.
     while next(&mut stream).await != live(4) {}
@@ -320,18 +320,18 @@ async fn idle_stream_gets_empty_batches() {
 #[tokio::test]
 async fn empty_batch_before_the_first_element_repeats_the_cursor_of_the_request() {
     let options = GatewayOptions { max_stream_idle: Duration::from_millis(50), ..Default::default() };
-    let mut stage = Stage::with(options).await;
-    let mut stream = stage.follow(3).await;
-    let _silent = stage.hosts[0].call().await;
+    let mut fixture = Fixture::with(options).await;
+    let mut stream = fixture.follow(3).await;
+    let _silent = fixture.hosts[0].call().await;
     let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
     assert_eq!(next(&mut stream).await, FollowMessagesResponse { revision: 3, body });
 }
 
 #[tokio::test]
 async fn a_client_that_leaves_ends_the_stream_at_the_host() {
-    let mut stage = Stage::set().await;
-    let mut stream = stage.follow(0).await;
-    let mut call = stage.hosts[0].call().await;
+    let mut fixture = Fixture::set().await;
+    let mut stream = fixture.follow(0).await;
+    let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
     assert_eq!(next(&mut stream).await, live(4));
     drop(stream);
@@ -344,10 +344,10 @@ async fn slow_client_applies_backpressure_only_to_its_own_stream() {
     const ELEMENT_BYTES: usize = 64 << 10;
     /// Generous upper bound on the elements that fit in the windows and buffers of two connections.
     const WITHIN_REACH: usize = 128;
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let mut begin = async |taken: Arc<AtomicUsize>| {
-        let stream = stage.follow(0).await;
-        let mut call = stage.hosts[0].call().await;
+        let stream = fixture.follow(0).await;
+        let mut call = fixture.hosts[0].call().await;
         let sending = tokio::spawn(async move {
             for revision in 1..=ELEMENTS {
                 call.send(&messages(revision, vec![7; ELEMENT_BYTES].into())).await;
@@ -376,33 +376,33 @@ async fn slow_client_applies_backpressure_only_to_its_own_stream() {
 
 #[tokio::test]
 async fn stopping_gateway_ends_streams_with_a_retry_delay() {
-    let mut stage = Stage::set().await;
-    let mut stream = stage.follow(0).await;
-    let mut call = stage.hosts[0].call().await;
+    let mut fixture = Fixture::set().await;
+    let mut stream = fixture.follow(0).await;
+    let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
     assert_eq!(next(&mut stream).await, live(4));
-    stage.front.stop.cancel();
+    fixture.front.stop.cancel();
     let status = end(&mut stream).await;
     assert_eq!((status.code(), reason_of(&status)), (Code::Unavailable, Some(ErrorReason::Draining)));
     assert!(retry_after_of(&status).expect("a time") < Duration::from_secs(1));
     call.left().await;
     drop(stream);
-    in_time(stage.front.served).await.unwrap();
+    in_time(fixture.front.served).await.unwrap();
 }
 
 #[tokio::test]
 async fn server_streams_have_a_separate_concurrency_limit() {
-    let mut stage = Stage::with(GatewayOptions { max_streams: 2, max_calls: 1, ..Default::default() }).await;
+    let mut fixture = Fixture::with(GatewayOptions { max_streams: 2, max_calls: 1, ..Default::default() }).await;
     let mut open = Vec::new();
     for _ in 0..2 {
-        let mut stream = stage.follow(0).await;
-        let mut call = stage.hosts[0].call().await;
+        let mut stream = fixture.follow(0).await;
+        let mut call = fixture.hosts[0].call().await;
         call.send(&live(4)).await;
         assert_eq!(next(&mut stream).await, live(4), "open streams are not among the calls in work");
         open.push((stream, call));
     }
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
-    let mut messaging = stage.messaging().await;
+    let mut messaging = fixture.messaging().await;
     let refused = in_time(messaging.follow_messages(signed_request(request.clone()))).await.unwrap_err();
     assert_eq!((refused.code(), reason_of(&refused)), (Code::ResourceExhausted, Some(ErrorReason::Overloaded)));
     let (stream, mut call) = open.pop().unwrap();
@@ -418,6 +418,6 @@ async fn server_streams_have_a_separate_concurrency_limit() {
         }
     })
     .await;
-    stage.hosts[0].call().await.send(&live(5)).await;
+    fixture.hosts[0].call().await.send(&live(5)).await;
     assert_eq!(next(&mut again).await, live(5));
 }

@@ -21,7 +21,7 @@ use crate::scripted::{Call, ScriptedHost, framed};
 use crate::{hello, next};
 
 /// Test fixture: a session attached to the first of three hosts.
-struct Stage {
+struct Fixture {
     hosts: [ScriptedHost; 3],
     call: Call,
     frames: mpsc::Sender<ClientFrame>,
@@ -29,15 +29,15 @@ struct Stage {
     _front: Front,
 }
 
-impl Stage {
-    async fn set() -> Stage {
+impl Fixture {
+    async fn set() -> Fixture {
         let mut hosts = [ScriptedHost::start().await, ScriptedHost::start().await, ScriptedHost::start().await];
         let addresses = hosts.iter().map(|host| host.address.clone()).collect();
         let front = Front::start(addresses, GatewayOptions::default()).await;
         let (frames, mut stream) = front.stream(hello()).await;
         let call = welcome(&mut hosts[0]).await;
         next(&mut stream).await;
-        Stage { hosts, call, frames, stream, _front: front }
+        Fixture { hosts, call, frames, stream, _front: front }
     }
 
     async fn ask(&mut self, sequence: u64, subscription: u64, asked: Asked) {
@@ -135,161 +135,161 @@ fn failed(reply_to: u64, subscription: u64, reason: ErrorReason) -> ServerFrame 
 
 #[tokio::test]
 async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let attached = || Said::AttachParticipant(Box::default());
-    stage.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached()).await;
-    stage.subscribe(2, 1, to_messages(0)).await;
-    stage.subscribe(3, 2, to_document(4)).await;
-    stage.subscribe(4, 3, to_messages(5)).await;
-    stage.exchange(5, 0, Asked::AttachParticipant(participant("editor")), attached()).await;
-    stage.say(live(1, 6)).await;
-    stage.say(events(1, 8)).await;
-    stage.say(ServerFrame { revision: 0, ..events(1, 0) }).await;
-    stage.ask(0, 3, Asked::Unsubscribe(Unsubscribe {})).await;
-    stage.say(events(3, 9)).await;
-    stage.ask(7, 0, Asked::SendItems(send("owed"))).await;
-    stage.ask(8, 4, Asked::Subscribe(to_messages(2))).await;
-    stage.ask(9, 0, Asked::AttachParticipant(participant("owner"))).await;
+    fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached()).await;
+    fixture.subscribe(2, 1, to_messages(0)).await;
+    fixture.subscribe(3, 2, to_document(4)).await;
+    fixture.subscribe(4, 3, to_messages(5)).await;
+    fixture.exchange(5, 0, Asked::AttachParticipant(participant("editor")), attached()).await;
+    fixture.say(live(1, 6)).await;
+    fixture.say(events(1, 8)).await;
+    fixture.say(ServerFrame { revision: 0, ..events(1, 0) }).await;
+    fixture.ask(0, 3, Asked::Unsubscribe(Unsubscribe {})).await;
+    fixture.say(events(3, 9)).await;
+    fixture.ask(7, 0, Asked::SendItems(send("owed"))).await;
+    fixture.ask(8, 4, Asked::Subscribe(to_messages(2))).await;
+    fixture.ask(9, 0, Asked::AttachParticipant(participant("owner"))).await;
     // A partly received frame of events does not count as delivered.
     let cut_short = framed(&events(2, 20));
-    stage.call.send_bytes(cut_short.slice(..cut_short.len() - 1)).await;
+    fixture.call.send_bytes(cut_short.slice(..cut_short.len() - 1)).await;
 
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(0, 0, Asked::AttachParticipant(participant("editor"))));
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_messages(8))));
-    assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_document(4))));
-    assert_eq!(stage.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
-    assert_eq!(stage.read().await, asking(8, 4, Asked::Subscribe(to_messages(2))));
-    assert_eq!(stage.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("editor"))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_messages(8))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_document(4))));
+    assert_eq!(fixture.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
+    assert_eq!(fixture.read().await, asking(8, 4, Asked::Subscribe(to_messages(2))));
+    assert_eq!(fixture.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
     // Nothing else is resent, and the gateway reads from the client again.
-    stage.frames.send(asking(10, 0, Asked::SendItems(send("next")))).await.unwrap();
-    assert_eq!(stage.read().await.sequence, 10);
+    fixture.frames.send(asking(10, 0, Asked::SendItems(send("next")))).await.unwrap();
+    assert_eq!(fixture.read().await.sequence, 10);
 }
 
 #[tokio::test]
 async fn unsubscribe_before_the_reply_is_resent_to_the_next_leader() {
-    let mut stage = Stage::set().await;
-    stage.ask(1, 1, Asked::Subscribe(to_messages(0))).await;
-    stage.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
-    stage.ask(2, 1, Asked::Subscribe(to_document(0))).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(1, 1, Asked::Subscribe(to_messages(0))));
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Unsubscribe(Unsubscribe {})));
-    assert_eq!(stage.read().await, asking(2, 1, Asked::Subscribe(to_document(0))));
+    let mut fixture = Fixture::set().await;
+    fixture.ask(1, 1, Asked::Subscribe(to_messages(0))).await;
+    fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
+    fixture.ask(2, 1, Asked::Subscribe(to_document(0))).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(to_messages(0))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Unsubscribe(Unsubscribe {})));
+    assert_eq!(fixture.read().await, asking(2, 1, Asked::Subscribe(to_document(0))));
     for (sequence, revision) in [(1, 5), (2, 6)] {
         let body = Some(Said::Subscribed(Subscribed {}));
-        stage.say(ServerFrame { reply_to: sequence, subscription: 1, revision: 0, body }).await;
-        stage.say(events(1, revision)).await;
+        fixture.say(ServerFrame { reply_to: sequence, subscription: 1, revision: 0, body }).await;
+        fixture.say(events(1, revision)).await;
     }
-    stage.change_host(2).await;
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
+    fixture.change_host(2).await;
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
 }
 
 #[tokio::test]
 async fn subscription_restored_by_the_client_survives_failover() {
-    let mut stage = Stage::set().await;
-    stage.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
-    stage.ask(0, 1, Asked::Subscribe(to_document(4))).await;
-    stage.say(live(1, 6)).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
+    let mut fixture = Fixture::set().await;
+    fixture.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
+    fixture.ask(0, 1, Asked::Subscribe(to_document(4))).await;
+    fixture.say(live(1, 6)).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
 }
 
 #[tokio::test]
 async fn subscription_survives_repeated_failovers() {
-    let mut stage = Stage::set().await;
-    stage.subscribe(1, 1, to_document(0)).await;
+    let mut fixture = Fixture::set().await;
+    fixture.subscribe(1, 1, to_document(0)).await;
     for (change, host) in [1, 2, 0, 1].into_iter().enumerate() {
         let revision = 10 * (change as u64 + 1);
-        stage.say(events(1, revision)).await;
-        stage.change_host(host).await;
-        assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_document(revision))));
-        stage.say(live(1, revision)).await;
+        fixture.say(events(1, revision)).await;
+        fixture.change_host(host).await;
+        assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(revision))));
+        fixture.say(live(1, revision)).await;
     }
 }
 
 #[tokio::test]
 async fn subscription_credit_survives_repeated_failovers() {
-    let mut stage = Stage::set().await;
-    stage.subscribe(1, 1, to_queue(0, 0)).await;
-    stage.subscribe(2, 2, to_queue(0, 4)).await;
-    stage.ask(0, 1, credit(5)).await;
-    stage.ask(0, 1, credit(2)).await;
-    stage.ask(0, 2, credit(1)).await;
+    let mut fixture = Fixture::set().await;
+    fixture.subscribe(1, 1, to_queue(0, 0)).await;
+    fixture.subscribe(2, 2, to_queue(0, 4)).await;
+    fixture.ask(0, 1, credit(5)).await;
+    fixture.ask(0, 1, credit(2)).await;
+    fixture.ask(0, 2, credit(1)).await;
     // Credit for an unknown subscription, or for number 0, is forwarded for the host to ignore.
-    stage.ask(0, 3, credit(9)).await;
-    stage.ask(0, 0, credit(9)).await;
-    stage.say(events(1, 8)).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 7))));
-    assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, 5))));
+    fixture.ask(0, 3, credit(9)).await;
+    fixture.ask(0, 0, credit(9)).await;
+    fixture.say(events(1, 8)).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 7))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, 5))));
     // Grant credit before the new host has sent anything for these subscriptions.
-    stage.ask(0, 1, credit(3)).await;
-    stage.ask(0, 2, credit(u32::MAX)).await;
-    stage.change_host(2).await;
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 10))));
-    assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, u32::MAX))));
+    fixture.ask(0, 1, credit(3)).await;
+    fixture.ask(0, 2, credit(u32::MAX)).await;
+    fixture.change_host(2).await;
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 10))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, u32::MAX))));
     // A restarted subscription has only the credit granted after the restart.
-    stage.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
-    stage.subscribe(3, 1, to_queue(0, 0)).await;
-    stage.ask(0, 1, credit(1)).await;
-    stage.change_host(0).await;
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 1))));
+    fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
+    fixture.subscribe(3, 1, to_queue(0, 0)).await;
+    fixture.ask(0, 1, credit(1)).await;
+    fixture.change_host(0).await;
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 1))));
 }
 
 #[tokio::test]
 async fn credit_for_an_unanswered_subscribe_is_resent_after_it() {
-    let mut stage = Stage::set().await;
-    stage.ask(1, 1, Asked::Subscribe(to_queue(0, 0))).await;
-    stage.ask(0, 1, credit(5)).await;
-    stage.ask(0, 1, credit(2)).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(1, 1, Asked::Subscribe(to_queue(0, 0))));
-    assert_eq!(stage.read().await, asking(0, 1, credit(7)));
+    let mut fixture = Fixture::set().await;
+    fixture.ask(1, 1, Asked::Subscribe(to_queue(0, 0))).await;
+    fixture.ask(0, 1, credit(5)).await;
+    fixture.ask(0, 1, credit(2)).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(to_queue(0, 0))));
+    assert_eq!(fixture.read().await, asking(0, 1, credit(7)));
     let body = Some(Said::Subscribed(Subscribed {}));
-    stage.say(ServerFrame { reply_to: 1, subscription: 1, revision: 0, body }).await;
-    stage.change_host(2).await;
-    assert_eq!(stage.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 7))));
-    stage.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
-    assert_eq!(stage.read().await.sequence, 2, "and no credit twice");
+    fixture.say(ServerFrame { reply_to: 1, subscription: 1, revision: 0, body }).await;
+    fixture.change_host(2).await;
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 7))));
+    fixture.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
+    assert_eq!(fixture.read().await.sequence, 2, "and no credit twice");
 }
 
 #[tokio::test]
 async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
-    let mut stage = Stage::set().await;
-    stage.subscribe(1, 1, to_document(0)).await;
-    stage.subscribe(2, 2, to_messages(0)).await;
-    stage.ask(3, 3, Asked::Subscribe(to_document(0))).await;
-    stage.say(failed(3, 3, ErrorReason::DocumentNotFound)).await;
+    let mut fixture = Fixture::set().await;
+    fixture.subscribe(1, 1, to_document(0)).await;
+    fixture.subscribe(2, 2, to_messages(0)).await;
+    fixture.ask(3, 3, Asked::Subscribe(to_document(0))).await;
+    fixture.say(failed(3, 3, ErrorReason::DocumentNotFound)).await;
     let attached = Said::AttachParticipant(Box::default());
-    stage.exchange(4, 0, Asked::AttachParticipant(participant("guest")), attached).await;
+    fixture.exchange(4, 0, Asked::AttachParticipant(participant("guest")), attached).await;
     // The first subscription's document is deleted.
-    stage.say(failed(0, 1, ErrorReason::DocumentNotFound)).await;
-    stage.ask(5, 0, Asked::DetachParticipant(DetachParticipantRequest::default())).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(0, 2, Asked::Subscribe(to_messages(0))));
-    assert_eq!(stage.read().await.sequence, 5, "the reply to it did not come");
+    fixture.say(failed(0, 1, ErrorReason::DocumentNotFound)).await;
+    fixture.ask(5, 0, Asked::DetachParticipant(DetachParticipantRequest::default())).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_messages(0))));
+    assert_eq!(fixture.read().await.sequence, 5, "the reply to it did not come");
     let detached = Some(Said::DetachParticipant(DetachParticipantResponse {}));
-    stage.say(ServerFrame { reply_to: 5, body: detached, ..Default::default() }).await;
+    fixture.say(ServerFrame { reply_to: 5, body: detached, ..Default::default() }).await;
     // The new host rejects the second subscription.
-    stage.say(failed(0, 2, ErrorReason::CursorAhead)).await;
-    stage.change_host(2).await;
-    stage.frames.send(asking(6, 0, Asked::SendItems(send("next")))).await.unwrap();
-    assert_eq!(stage.read().await.sequence, 6);
+    fixture.say(failed(0, 2, ErrorReason::CursorAhead)).await;
+    fixture.change_host(2).await;
+    fixture.frames.send(asking(6, 0, Asked::SendItems(send("next")))).await.unwrap();
+    assert_eq!(fixture.read().await.sequence, 6);
 }
 
 #[tokio::test]
 async fn failed_participant_reattachment_is_reported_and_not_retried() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let attached = Said::AttachParticipant(Box::default());
-    stage.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
-    stage.change_host(1).await;
-    assert_eq!(stage.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
-    stage.say(failed(0, 0, ErrorReason::ParticipantNameHeld)).await;
-    stage.change_host(2).await;
-    stage.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
-    assert_eq!(stage.read().await.sequence, 2);
+    fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
+    fixture.change_host(1).await;
+    assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
+    fixture.say(failed(0, 0, ErrorReason::ParticipantNameHeld)).await;
+    fixture.change_host(2).await;
+    fixture.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
+    assert_eq!(fixture.read().await.sequence, 2);
 }
 
 /// Half of the gateway's size limit for one session's subscriptions.
@@ -297,27 +297,27 @@ const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]
 async fn subscription_too_large_to_retain_is_reported_as_ended_on_failover() {
-    let mut stage = Stage::set().await;
+    let mut fixture = Fixture::set().await;
     let large = |subscription: u64| {
         let state_vector = Bytes::from(vec![subscription as u8; LARGE_BYTES]);
         Subscribe { state_vector, ..to_document(0) }
     };
     for number in 1..=3 {
-        stage.subscribe(number, number, large(number)).await;
-        stage.say(events(number, 7)).await;
+        fixture.subscribe(number, number, large(number)).await;
+        fixture.say(events(number, 7)).await;
     }
-    stage.change_host(1).await;
-    let resumed = stage.read().await;
+    fixture.change_host(1).await;
+    let resumed = fixture.read().await;
     let expected = Subscribe { after_revision: 7, create: Some(false), ..large(1) };
     assert!(resumed == asking(0, 1, Asked::Subscribe(expected)), "the first had room");
     for number in 2..=3 {
-        let frame = next(&mut stage.stream).await;
+        let frame = next(&mut fixture.stream).await;
         let Some(Said::Status(status)) = &frame.body else { panic!("{frame:?}") };
         assert_eq!(
             (frame.reply_to, frame.subscription, status.code),
             (0, number, tonic::Code::ResourceExhausted as i32)
         );
     }
-    stage.frames.send(asking(4, 0, Asked::SendItems(send("next")))).await.unwrap();
-    assert_eq!(stage.read().await.sequence, 4);
+    fixture.frames.send(asking(4, 0, Asked::SendItems(send("next")))).await.unwrap();
+    assert_eq!(fixture.read().await.sequence, 4);
 }

@@ -45,7 +45,7 @@ fn with_token<T>(token: &str, message: T) -> Request<T> {
     request
 }
 
-async fn stage() -> (ScriptedHost, Front) {
+async fn fixture() -> (ScriptedHost, Front) {
     let host = ScriptedHost::start().await;
     let options = GatewayOptions { min_socket_age: Duration::ZERO, ..GatewayOptions::default() };
     let front = Front::start(vec![host.address.clone()], options).await;
@@ -54,7 +54,7 @@ async fn stage() -> (ScriptedHost, Front) {
 
 #[tokio::test]
 async fn token_expiry_ends_a_session_and_returns_a_resume_token() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let frames = tokio_stream::once(hello()).chain(tokio_stream::pending());
     let mut service = SessionServiceClient::new(front.channel().await);
     let mut stream = in_time(service.connect(with_token(&short(), frames))).await.unwrap().into_inner();
@@ -67,7 +67,7 @@ async fn token_expiry_ends_a_session_and_returns_a_resume_token() {
 
 #[tokio::test]
 async fn server_stream_ends_when_its_token_expires() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
     let mut service = MessagingServiceClient::new(front.channel().await);
     let mut stream = in_time(service.follow_messages(with_token(&short(), request))).await.unwrap().into_inner();
@@ -78,7 +78,7 @@ async fn server_stream_ends_when_its_token_expires() {
 
 #[tokio::test]
 async fn editor_socket_is_closed_when_its_token_expires() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", short())).await;
     let _call = open(&mut host, &mut editor).await;
     assert_eq!(closed(&mut editor).await, 4401);
@@ -106,7 +106,7 @@ async fn until_opened(host: &mut ScriptedHost) -> Call {
 
 #[tokio::test]
 async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let (mut editor, _call) = with_hocuspocus(&mut host, &front, &short()).await;
     assert_eq!(closed(&mut editor).await, 4401, "it looks for one only when a socket opens");
 }
@@ -114,7 +114,7 @@ async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
 /// Provider version 2 never reconnects after close code 4401, so it gets 4205 instead.
 #[tokio::test]
 async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_early_token(&short()))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
@@ -124,7 +124,7 @@ async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() 
 
 #[tokio::test]
 async fn a_newer_token_keeps_a_document_open() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let (mut editor, mut call) = with_hocuspocus(&mut host, &front, &short()).await;
     let mut ends_later = connect(&front, &format!("/yjs/lab/notes/a?token={}", longer())).await;
     let _other_call = open(&mut host, &mut ends_later).await;
@@ -139,7 +139,7 @@ async fn a_newer_token_keeps_a_document_open() {
 
 #[tokio::test]
 async fn renewed_token_with_different_claims_closes_the_socket() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let (mut editor, _call) = with_hocuspocus(&mut host, &front, &token()).await;
     say(&mut editor, &named("a", &websockets::with_token(&of_another()))).await;
     assert_eq!(closed(&mut editor).await, 4401);
@@ -147,7 +147,7 @@ async fn renewed_token_with_different_claims_closes_the_socket() {
 
 #[tokio::test]
 async fn valid_token_after_a_rejected_token_opens_the_document() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_token("nonsense"))).await;
     say(&mut editor, &named("a", &STEP_1)).await;

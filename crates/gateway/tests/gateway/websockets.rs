@@ -84,7 +84,7 @@ pub async fn open(host: &mut ScriptedHost, editor: &mut Editor) -> Call {
 /// Minimum age of a socket that the gateway closes.
 const MIN_AGE: Duration = Duration::from_millis(100);
 
-async fn stage() -> (ScriptedHost, Front) {
+async fn fixture() -> (ScriptedHost, Front) {
     let host = ScriptedHost::start().await;
     let options = GatewayOptions {
         first_token_within: Duration::from_millis(50),
@@ -97,7 +97,7 @@ async fn stage() -> (ScriptedHost, Front) {
 
 #[tokio::test]
 async fn edit_is_pushed_to_the_host_and_a_rejection_reaches_the_editor() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let mut call = open(&mut host, &mut editor).await;
     say(&mut editor, &EMPTY_STEP_2).await;
@@ -120,7 +120,7 @@ async fn edit_is_pushed_to_the_host_and_a_rejection_reaches_the_editor() {
 #[tokio::test]
 async fn large_document_is_sent_to_the_editor_in_small_messages() {
     const PART: usize = 256 << 10;
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     say(&mut editor, &STEP_1).await;
     let mut call = welcome(&mut host).await;
@@ -150,7 +150,7 @@ async fn large_document_is_sent_to_the_editor_in_small_messages() {
 
 #[tokio::test]
 async fn bad_token_or_name_closes_the_socket_with_the_matching_code() {
-    let (_host, front) = stage().await;
+    let (_host, front) = fixture().await;
     let (good, over) = (token(), signed(6, Duration::ZERO));
     let cases = [
         ("/yjs/lab/notes".to_owned(), 4401),
@@ -169,7 +169,7 @@ async fn bad_token_or_name_closes_the_socket_with_the_matching_code() {
 
 #[tokio::test]
 async fn rejected_editor_gets_the_reason_at_once_and_is_closed_later() {
-    let (_host, front) = stage().await;
+    let (_host, front) = fixture().await;
     let opened = Instant::now();
     let mut editor = connect(&front, "/yjs/lab/notes?token=nonsense").await;
     let denied = next(&mut editor).await;
@@ -183,7 +183,7 @@ async fn rejected_editor_gets_the_reason_at_once_and_is_closed_later() {
 
 #[tokio::test]
 async fn malformed_message_closes_the_socket() {
-    let (_host, front) = stage().await;
+    let (_host, front) = fixture().await;
     let path = format!("/yjs/lab/notes/a?token={}", token());
     let messages = [Message::text("hello"), Message::binary(vec![77]), Message::binary(vec![0, 2, 200, 1])];
     for message in messages {
@@ -195,7 +195,7 @@ async fn malformed_message_closes_the_socket() {
 
 #[tokio::test]
 async fn oversized_message_closes_the_socket_with_4413() {
-    let (_host, front) = stage().await;
+    let (_host, front) = fixture().await;
     let path = format!("/yjs/lab/notes/a?token={}", token());
     let (mut writing, reading) = connect(&front, &path).await.split();
     let uploading = tokio::spawn(async move { writing.send(Message::binary(vec![0; 33 << 20])).await });
@@ -206,7 +206,7 @@ async fn oversized_message_closes_the_socket_with_4413() {
 #[tokio::test]
 async fn large_messages_are_accepted_only_after_a_valid_token() {
     const LARGE: usize = 129 << 10;
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &with_token("nonsense"))).await;
     say(&mut editor, &vec![0; LARGE]).await;
@@ -225,7 +225,7 @@ async fn large_messages_are_accepted_only_after_a_valid_token() {
 
 #[tokio::test]
 async fn missing_document_and_host_errors_map_to_close_codes() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let path = format!("/yjs/lab/notes/a?create=false&token={}", token());
     let mut editor = connect(&front, &path).await;
     say(&mut editor, &STEP_1).await;
@@ -245,7 +245,7 @@ async fn missing_document_and_host_errors_map_to_close_codes() {
 
 #[tokio::test]
 async fn an_editor_keeps_its_socket_while_its_host_is_lost() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let mut call = open(&mut host, &mut editor).await;
     say(&mut editor, &EMPTY_STEP_2).await;
@@ -261,7 +261,7 @@ async fn an_editor_keeps_its_socket_while_its_host_is_lost() {
 
 #[tokio::test]
 async fn stopping_gateway_closes_sockets_with_the_restart_code() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let _call = open(&mut host, &mut editor).await;
     front.stop.cancel();
@@ -286,7 +286,7 @@ pub fn with_token(token: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     for (token, kind) in [(with_early_token(&token()), 2), (with_token(&token()), 7)] {
         let mut editor = connect(&front, "/hocuspocus/lab").await;
         say(&mut editor, &named("a", &token)).await;
@@ -300,7 +300,7 @@ async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
 /// Provider version 2 sends nothing when it closes a document, and later reopens it on the same socket.
 #[tokio::test]
 async fn reopened_document_resubscribes_with_its_new_state_vector() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     let token = with_early_token(&token());
     let mut calls = Vec::new();
@@ -321,7 +321,7 @@ async fn reopened_document_resubscribes_with_its_new_state_vector() {
 async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
     /// More updates than the in-flight limit and all buffers can hold.
     const UPDATES: usize = 20_000;
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &with_token(&token()))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
@@ -357,7 +357,7 @@ async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
 
 #[tokio::test]
 async fn hocuspocus_documents_on_one_socket_are_authorized_independently() {
-    let (mut host, front) = stage().await;
+    let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("notes/a", &with_token(&token()))).await;
     let scope = [&[2, 2, 10], &b"read-write"[..]].concat();

@@ -1,7 +1,7 @@
 //! Prepares the room's updates for the editor: reassembles their parts, merges small updates and splits large ones.
 
 use bytes::Bytes;
-use conclave_document::{gather, have_all_of, split_around};
+use conclave_document::{gather, is_redundant_update, split_around};
 use conclave_proto::v1::DocumentUpdate;
 use conclave_types::limits::UPDATE_PART_BYTES;
 
@@ -15,7 +15,7 @@ const MAX_KEPT_BYTES: usize = 2 << 20;
 
 /// Buffer for the updates to send to the editor. See the module documentation.
 #[derive(Debug)]
-pub struct News {
+pub struct OutgoingUpdates {
     /// The parts received so far of an incomplete update.
     parts: Vec<u8>,
     waiting: Vec<Bytes>,
@@ -30,9 +30,9 @@ pub struct Kept {
     bytes: usize,
 }
 
-impl News {
-    pub fn new() -> News {
-        News { parts: Vec::new(), waiting: Vec::new(), kept: Some(Kept::default()) }
+impl OutgoingUpdates {
+    pub fn new() -> OutgoingUpdates {
+        OutgoingUpdates { parts: Vec::new(), waiting: Vec::new(), kept: Some(Kept::default()) }
     }
 
     /// Adds an update, or one part of an update, from the room.
@@ -88,6 +88,6 @@ fn pieces(update: Bytes) -> Vec<Bytes> {
 impl Kept {
     pub fn has_all_of(&self, answer: &[u8]) -> bool {
         // Treat a malformed answer as new, so that validation reports the error later.
-        have_all_of(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)
+        is_redundant_update(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)
     }
 }

@@ -39,13 +39,13 @@ impl Editor {
             return self.accept(origin, out);
         }
         if self.options.read_only {
-            return self.tell_refusal("the token allows to read the document, not to edit it", messages, out);
+            return self.report_refusal("the token allows to read the document, not to edit it", messages, out);
         }
         // Drop deleted content: an undone paste is part of every step 2 for as long as it can be redone.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
-            Ok(accepted) if self.has_for_later(&accepted) => self.hold(messages, out),
+            Ok(accepted) if self.needs_upgrade(&accepted) => self.hold(messages, out),
             Ok(accepted) => self.push_accepted(accepted, origin, out),
             Err(error) => self.refuse(&error.to_string(), messages, out),
         }
@@ -53,7 +53,7 @@ impl Editor {
 
     /// True if a value was left out only because some host still runs an older version with a lower size limit. The
     /// editor keeps such a value until the upgrade is done.
-    fn has_for_later(&self, accepted: &Accepted) -> bool {
+    fn needs_upgrade(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
             _ => false,
@@ -63,11 +63,11 @@ impl Editor {
 
     fn push_accepted(&mut self, accepted: Accepted, origin: Origin, out: &mut Outputs) {
         let Accepted { parts, left_out, repair, missing } = accepted;
-        self.tell_left_out(&left_out, out);
+        self.report_left_out(&left_out, out);
         out.to_editor.extend(repair.map(|repair| self.options.dialect.update(&repair)));
         if origin.is_answer {
             if self.missing.is_empty() && !missing.is_empty() {
-                self.tell_reason(HOLES, out);
+                self.report_reason(HOLES, out);
             }
             self.missing = missing;
         }
@@ -79,7 +79,7 @@ impl Editor {
     }
 
     /// Reports each distinct reason for the omitted parts once.
-    fn tell_left_out(&self, parts: &[LeftOut], out: &mut Outputs) {
+    fn report_left_out(&self, parts: &[LeftOut], out: &mut Outputs) {
         let mut reasons: Vec<String> = Vec::new();
         for reason in parts.iter().map(LeftOut::to_string) {
             if reasons.len() == MAX_REASONS {
@@ -90,12 +90,12 @@ impl Editor {
                 reasons.push(reason);
             }
         }
-        reasons.iter().for_each(|reason| self.tell_reason(reason, out));
+        reasons.iter().for_each(|reason| self.report_reason(reason, out));
     }
 
     /// Reports to the editor why a change was not saved. Hocuspocus has no message type for this, so it gets a
     /// stateless message.
-    fn tell_reason(&self, reason: &str, out: &mut Outputs) {
+    fn report_reason(&self, reason: &str, out: &mut Outputs) {
         let dialect = &self.options.dialect;
         out.to_editor.extend(dialect.refused(reason).or_else(|| {
             let payload = serde_json::json!({ "type": LEFT_OUT_TYPE, "reason": reason });
@@ -156,7 +156,7 @@ impl Editor {
         // Ignore deletions in a step 2, which always repeats the whole delete set.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::may_be_over);
-            self.ask_once_more(out);
+            self.retry_refused(out);
         }
     }
 
@@ -167,13 +167,13 @@ impl Editor {
         if refused.is_some() {
             self.told = None;
         }
-        self.tell_status(true, origin.messages + refused.map_or(0, |refused| refused.messages), out);
+        self.send_sync_status(true, origin.messages + refused.map_or(0, |refused| refused.messages), out);
     }
 
     /// Rejects an update as non-retryable and reports the reason.
     fn refuse(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         self.refused.get_or_insert_default().add(reason, messages);
-        self.tell_refusal(reason, messages, out);
+        self.report_refusal(reason, messages, out);
     }
 
     /// Rejects an update for now, and requests it again after the cluster is upgraded.
@@ -182,15 +182,15 @@ impl Editor {
         self.refused.iter_mut().for_each(Refusal::wait_for_upgrade);
     }
 
-    fn tell_refusal(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
+    fn report_refusal(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         if self.told.as_deref() != Some(reason) {
-            self.tell_reason(reason, out);
+            self.report_reason(reason, out);
             self.told = Some(reason.to_owned());
         }
-        self.tell_status(false, messages, out);
+        self.send_sync_status(false, messages, out);
     }
 
-    fn tell_status(&self, durable: bool, messages: u64, out: &mut Outputs) {
+    fn send_sync_status(&self, durable: bool, messages: u64, out: &mut Outputs) {
         for _ in 0..messages {
             out.to_editor.extend(self.options.dialect.sync_status(durable));
         }

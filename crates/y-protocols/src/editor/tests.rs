@@ -13,17 +13,17 @@ const SECOND: [u8; 10] = [1, 1, 1, 1, 0x84, 1, 0, 1, b'b', 0];
 /// `FIRST` and `SECOND` merged into one update.
 const BOTH: [u8; 12] = [1, 1, 1, 0, 4, 1, 1, b't', 2, b'a', b'b', 0];
 
-struct Desk {
+struct Harness {
     editor: Editor,
     out: Outputs,
 }
 
-fn opened(dialect: Dialect, read_only: bool) -> Desk {
+fn opened(dialect: Dialect, read_only: bool) -> Harness {
     let mut out = Outputs::default();
     let options =
         EditorOptions { dialect, room: "rooms/r".to_owned(), document: "d".to_owned(), create: None, read_only };
     let editor = Editor::open(options, &mut out);
-    Desk { editor, out }
+    Harness { editor, out }
 }
 
 fn hocuspocus() -> Dialect {
@@ -41,7 +41,7 @@ fn not_saved(dialect: &Dialect, reason: &str) -> Vec<u8> {
     }
 }
 
-impl Desk {
+impl Harness {
     fn hear(&mut self, message: Message<'_>) -> &mut Self {
         self.editor.hear(message, &mut self.out);
         self
@@ -112,169 +112,170 @@ fn update(update: &'static [u8], part: u32, more: bool) -> Kind {
 
 #[test]
 fn initial_sync_sends_missing_updates_then_step_2_then_step_1() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    assert!(matches!(&desk.frames()[..], [(0, Request::Hello(hello))] if hello.room == "rooms/r"));
-    desk.hear(Message::SyncStep1(&[1, 7, 9]));
-    let frames = desk.frames();
+    let mut harness = opened(Dialect::YWebsocket, false);
+    assert!(matches!(&harness.frames()[..], [(0, Request::Hello(hello))] if hello.room == "rooms/r"));
+    harness.hear(Message::SyncStep1(&[1, 7, 9]));
+    let frames = harness.frames();
     let [(1, Request::Subscribe(subscribe))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!((&*subscribe.resource, &subscribe.state_vector[..]), ("rooms/r/documents/d", &[1, 7, 9][..]));
-    desk.event(update(&[1], 0, true)).event(update(&[2], 1, true)).event(update(&[3], 2, false)).live();
+    harness.event(update(&[1], 0, true)).event(update(&[2], 1, true)).event(update(&[3], 2, false)).live();
     let plain = Dialect::YWebsocket;
     let expected = [plain.update(&[1, 2, 3]), plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[0])];
-    assert_eq!(desk.told(), expected);
+    assert_eq!(harness.told(), expected);
 }
 
 #[test]
 fn updates_sent_before_sync_step_2_are_not_pushed_separately() {
-    let mut desk = opened(hocuspocus(), false);
-    desk.hear(Message::SyncStep1(&[0])).live();
-    desk.frames();
-    desk.told();
-    desk.hear(Message::Update(&[9])).hear(Message::Update(&[9]));
-    assert!(desk.pushes().is_empty());
-    desk.hear(Message::SyncStep2(&FIRST));
-    let pushes = desk.pushes();
-    assert_eq!((pushes.len(), desk.told()), (1, Vec::new()), "nothing is said before it is durable");
-    desk.answer(pushes[0], pushed());
-    assert_eq!(desk.told(), vec![hocuspocus().sync_status(true).unwrap(); 3]);
-    desk.hear(Message::Update(&FIRST));
-    assert_eq!(desk.pushes().len(), 1, "now each is pushed");
+    let mut harness = opened(hocuspocus(), false);
+    harness.hear(Message::SyncStep1(&[0])).live();
+    harness.frames();
+    harness.told();
+    harness.hear(Message::Update(&[9])).hear(Message::Update(&[9]));
+    assert!(harness.pushes().is_empty());
+    harness.hear(Message::SyncStep2(&FIRST));
+    let pushes = harness.pushes();
+    assert_eq!((pushes.len(), harness.told()), (1, Vec::new()), "nothing is said before it is durable");
+    harness.answer(pushes[0], pushed());
+    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 3]);
+    harness.hear(Message::Update(&FIRST));
+    assert_eq!(harness.pushes().len(), 1, "now each is pushed");
 }
 
 #[test]
 fn update_with_missing_dependencies_triggers_a_new_sync() {
-    let mut desk = opened(hocuspocus(), false);
-    desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
-    let pushes = desk.pushes();
-    desk.refuse(pushes[0], ApiError::need_sync());
-    assert_eq!(desk.told(), [hocuspocus().sync_step_1(&[0])]);
-    desk.refuse(pushes[1], ApiError::need_sync());
-    assert_eq!(desk.told(), Vec::<Vec<u8>>::new(), "once");
-    desk.hear(Message::SyncStep2(&FIRST));
-    let again = desk.pushes();
-    desk.answer(again[0], pushed());
-    assert_eq!(desk.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "as often as Hocuspocus counted");
+    let mut harness = opened(hocuspocus(), false);
+    harness.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
+    let pushes = harness.pushes();
+    harness.refuse(pushes[0], ApiError::need_sync());
+    assert_eq!(harness.told(), [hocuspocus().sync_step_1(&[0])]);
+    harness.refuse(pushes[1], ApiError::need_sync());
+    assert_eq!(harness.told(), Vec::<Vec<u8>>::new(), "once");
+    harness.hear(Message::SyncStep2(&FIRST));
+    let again = harness.pushes();
+    harness.answer(again[0], pushed());
+    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "as often as Hocuspocus counted");
 }
 
 #[test]
 fn editor_is_closed_after_too_many_failed_syncs() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced();
-    for _ in 0..=MAX_ASKED {
-        desk.hear(Message::SyncStep2(&FIRST));
-        let pushes = desk.pushes();
-        desk.refuse(pushes[0], ApiError::need_sync());
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced();
+    for _ in 0..=MAX_SYNC_REQUESTS {
+        harness.hear(Message::SyncStep2(&FIRST));
+        let pushes = harness.pushes();
+        harness.refuse(pushes[0], ApiError::need_sync());
     }
-    assert_eq!(desk.out.close.as_ref().map(|close| close.code), Some(Close::TRY_AGAIN));
+    assert_eq!(harness.out.close.as_ref().map(|close| close.code), Some(Close::TRY_AGAIN));
 }
 
 #[test]
 fn updates_that_arrive_together_are_merged_in_both_directions() {
-    let mut desk = opened(hocuspocus(), false);
-    desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&SECOND));
-    let frames = desk.frames();
+    let mut harness = opened(hocuspocus(), false);
+    harness.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&SECOND));
+    let frames = harness.frames();
     let [(sequence, Request::PushUpdate(push))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!(push.update[..], BOTH);
-    desk.answer(*sequence, pushed());
-    assert_eq!(desk.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "each is answered for");
-    desk.event(update(&FIRST, 0, false)).event(update(&SECOND, 0, false));
-    assert_eq!(desk.told(), [hocuspocus().update(&BOTH)]);
+    harness.answer(*sequence, pushed());
+    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "each is answered for");
+    harness.event(update(&FIRST, 0, false)).event(update(&SECOND, 0, false));
+    assert_eq!(harness.told(), [hocuspocus().update(&BOTH)]);
 }
 
 #[test]
 fn awareness_is_forwarded_after_the_updates_that_precede_it() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced()
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness
+        .synced()
         .hear(Message::Update(&FIRST))
         .hear(Message::Awareness(&awareness::encode([(1, 1, "{}")].into_iter())));
-    let frames = desk.frames();
+    let frames = harness.frames();
     assert!(matches!(&frames[..], [(_, Request::PushUpdate(_)), (_, Request::SendAwareness(_))]), "{frames:?}");
     let shown = DocumentAwareness {
         source: 9,
         payload: awareness::encode([(2, 1, "{}")].into_iter()).into(),
         ..Default::default()
     };
-    desk.event(update(&FIRST, 0, false)).event(Kind::DocumentAwareness(shown));
-    assert_eq!(desk.told()[0], Dialect::YWebsocket.update(&FIRST));
+    harness.event(update(&FIRST, 0, false)).event(Kind::DocumentAwareness(shown));
+    assert_eq!(harness.told()[0], Dialect::YWebsocket.update(&FIRST));
 }
 
 #[test]
 fn read_only_editor_is_notified_and_its_updates_are_rejected() {
-    let mut desk = opened(hocuspocus(), true);
-    assert_eq!(desk.told(), [hocuspocus().authenticated(true).unwrap()]);
-    desk.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live();
-    desk.told();
-    desk.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, 1]));
-    assert_eq!(desk.told(), [hocuspocus().sync_status(true).unwrap()], "deletions that are known already");
+    let mut harness = opened(hocuspocus(), true);
+    assert_eq!(harness.told(), [hocuspocus().authenticated(true).unwrap()]);
+    harness.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live();
+    harness.told();
+    harness.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, 1]));
+    assert_eq!(harness.told(), [hocuspocus().sync_status(true).unwrap()], "deletions that are known already");
     let refused = hocuspocus().sync_status(false).unwrap();
     let reason = not_saved(&hocuspocus(), "the token allows to read the document, not to edit it");
-    desk.hear(Message::Update(&FIRST));
-    assert_eq!(desk.told(), [reason, refused.clone()], "the token is good");
-    desk.hear(Message::Update(&SECOND));
-    assert_eq!(desk.told(), [refused]);
-    assert!(desk.pushes().is_empty());
+    harness.hear(Message::Update(&FIRST));
+    assert_eq!(harness.told(), [reason, refused.clone()], "the token is good");
+    harness.hear(Message::Update(&SECOND));
+    assert_eq!(harness.told(), [refused]);
+    assert!(harness.pushes().is_empty());
 }
 
 #[test]
 fn sync_step_2_with_only_known_deletions_is_not_pushed() {
     for (deleted, pushed) in [(1, 0), (3, 1)] {
-        let mut desk = opened(hocuspocus(), false);
-        desk.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live_with(&[1, 1, 3]);
-        desk.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, deleted]));
-        assert_eq!(desk.pushes().len(), pushed, "{deleted} deleted");
+        let mut harness = opened(hocuspocus(), false);
+        harness.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live_with(&[1, 1, 3]);
+        harness.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, deleted]));
+        assert_eq!(harness.pushes().len(), pushed, "{deleted} deleted");
     }
 }
 
 #[test]
 fn deleting_a_document_closes_the_editor_but_renaming_does_not() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced();
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced();
     let renamed = DocumentChange { new_document: "e".to_owned(), ..Default::default() };
-    desk.event(Kind::DocumentChange(DocumentChange { kind: Change::Renamed.into(), ..renamed }));
-    desk.hear(Message::Update(&FIRST));
-    let frames = desk.frames();
+    harness.event(Kind::DocumentChange(DocumentChange { kind: Change::Renamed.into(), ..renamed }));
+    harness.hear(Message::Update(&FIRST));
+    let frames = harness.frames();
     assert!(matches!(&frames[..], [(_, Request::PushUpdate(push))] if push.name == "rooms/r/documents/e"));
     let status = frame_status(&ApiError::document_not_found("e").into());
     let body = Some(Response::Status(status));
-    desk.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() });
-    assert_eq!(desk.out.close.as_ref().map(|close| close.code), Some(Close::NOT_FOUND));
+    harness.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() });
+    assert_eq!(harness.out.close.as_ref().map(|close| close.code), Some(Close::NOT_FOUND));
 }
 
 #[test]
 fn update_does_not_recreate_a_renamed_document_at_its_old_path() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced().hear(Message::Update(&FIRST));
-    let frames = desk.frames();
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced().hear(Message::Update(&FIRST));
+    let frames = harness.frames();
     let [(sequence, Request::PushUpdate(push))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!(push.create, Some(false));
-    desk.refuse(*sequence, ApiError::document_not_found("d"));
-    assert_eq!((desk.told(), &desk.out.close), (vec![Dialect::YWebsocket.sync_step_1(&[0])], &None));
+    harness.refuse(*sequence, ApiError::document_not_found("d"));
+    assert_eq!((harness.told(), &harness.out.close), (vec![Dialect::YWebsocket.sync_step_1(&[0])], &None));
     let renamed = DocumentChange { new_document: "e".to_owned(), ..Default::default() };
-    desk.event(Kind::DocumentChange(DocumentChange { kind: Change::Renamed.into(), ..renamed }));
-    desk.hear(Message::SyncStep2(&FIRST));
-    let frames = desk.frames();
+    harness.event(Kind::DocumentChange(DocumentChange { kind: Change::Renamed.into(), ..renamed }));
+    harness.hear(Message::SyncStep2(&FIRST));
+    let frames = harness.frames();
     assert!(matches!(&frames[..], [(_, Request::PushUpdate(push))] if push.name == "rooms/r/documents/e"));
 }
 
 #[test]
 fn only_the_newest_awareness_state_is_sent_after_the_one_in_flight() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced();
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced();
     let shown = |clock| awareness::encode([(7, clock, "{}")].into_iter());
     for clock in 1..=3 {
-        desk.hear(Message::Awareness(&shown(clock)));
+        harness.hear(Message::Awareness(&shown(clock)));
     }
-    let frames = desk.frames();
+    let frames = harness.frames();
     let [(first, Request::SendAwareness(sent))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!(sent.payload, shown(1));
-    desk.answer(*first, Response::SendAwareness(SendAwarenessResponse::default()));
-    let frames = desk.frames();
+    harness.answer(*first, Response::SendAwareness(SendAwarenessResponse::default()));
+    let frames = harness.frames();
     let [(second, Request::SendAwareness(sent))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!(sent.payload, shown(3));
-    desk.answer(*second, Response::SendAwareness(SendAwarenessResponse::default()));
-    assert_eq!(desk.frames(), []);
-    desk.live();
-    assert_eq!(desk.frames().len(), 1, "the next leader is told");
+    harness.answer(*second, Response::SendAwareness(SendAwarenessResponse::default()));
+    assert_eq!(harness.frames(), []);
+    harness.live();
+    assert_eq!(harness.frames().len(), 1, "the next leader is told");
 }
 
 /// Encodes an update in which client 1 inserts `length` characters into the text `t`.
@@ -289,23 +290,23 @@ fn pasted(length: usize) -> Vec<u8> {
 fn large_document_is_sent_to_the_editor_in_small_messages() {
     const MAX_MESSAGE: usize = 256 << 10;
     let document = pasted(3 << 20);
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.hear(Message::SyncStep1(&[0]));
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.hear(Message::SyncStep1(&[0]));
     let parts = document.chunks(MAX_MESSAGE);
     let last = parts.len() - 1;
     for (part, bytes) in parts.enumerate() {
-        assert!(!desk.editor.has_much_to_tell());
+        assert!(!harness.editor.has_large_outgoing_update());
         let update = Bytes::copy_from_slice(bytes);
-        desk.event(Kind::DocumentUpdate(DocumentUpdate {
+        harness.event(Kind::DocumentUpdate(DocumentUpdate {
             update,
             part: part as u32,
             more: part < last,
             ..Default::default()
         }));
     }
-    assert!(desk.editor.has_much_to_tell());
-    desk.live();
-    let mut told = desk.told();
+    assert!(harness.editor.has_large_outgoing_update());
+    harness.live();
+    let mut told = harness.told();
     let plain = Dialect::YWebsocket;
     assert_eq!(told.split_off(told.len() - 2), [plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[0])]);
     assert!(told.len() > 12, "{} messages", told.len());
@@ -322,37 +323,37 @@ fn large_document_is_sent_to_the_editor_in_small_messages() {
 
 #[test]
 fn full_merge_buffer_pauses_input_until_it_is_pushed() {
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced();
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced();
     let half = pasted(MAX_GATHERED_BYTES / 2);
-    desk.hear(Message::Update(&half));
-    assert!(desk.editor.is_ready());
-    desk.hear(Message::Update(&half));
-    assert!(!desk.editor.is_ready(), "it is to be settled before it is told more");
-    assert_eq!((desk.pushes().len(), desk.editor.is_ready()), (2, true));
+    harness.hear(Message::Update(&half));
+    assert!(harness.editor.is_ready());
+    harness.hear(Message::Update(&half));
+    assert!(!harness.editor.is_ready(), "it is to be settled before it is told more");
+    assert_eq!((harness.pushes().len(), harness.editor.is_ready()), (2, true));
 }
 
 #[test]
 fn large_sync_step_2_is_pushed_in_parts_within_the_flow_control_window() {
     let text = pasted(3 << 20);
-    let mut desk = opened(hocuspocus(), false);
-    desk.hear(Message::SyncStep1(&[0])).live();
-    desk.frames();
-    desk.told();
-    desk.hear(Message::SyncStep2(&text));
+    let mut harness = opened(hocuspocus(), false);
+    harness.hear(Message::SyncStep1(&[0])).live();
+    harness.frames();
+    harness.told();
+    harness.hear(Message::SyncStep2(&text));
     let mut sent = 0;
     loop {
-        let pushes = desk.pushes();
+        let pushes = harness.pushes();
         let Some(last) = pushes.last().copied() else { break };
-        assert!(!desk.editor.is_ready() || sent + pushes.len() > 5);
+        assert!(!harness.editor.is_ready() || sent + pushes.len() > 5);
         sent += pushes.len();
-        assert_eq!(desk.told(), Vec::<Vec<u8>>::new());
+        assert_eq!(harness.told(), Vec::<Vec<u8>>::new());
         for sequence in pushes {
-            desk.answer(sequence, pushed());
+            harness.answer(sequence, pushed());
         }
         assert!(last > 0);
     }
     assert!(sent > 5, "{sent} parts");
-    assert_eq!(desk.told(), [hocuspocus().sync_status(true).unwrap()]);
-    assert!(desk.editor.is_ready());
+    assert_eq!(harness.told(), [hocuspocus().sync_status(true).unwrap()]);
+    assert!(harness.editor.is_ready());
 }

@@ -18,17 +18,19 @@ impl Budget {
     }
 
     /// Subtracts the size of the formatting and embeds that a copy of `value` contains but its JSON omits.
-    pub fn spend_hidden(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
+    pub fn spend_formats_and_embeds(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
         match value {
-            Out::YMap(map) => map.iter(txn).try_for_each(|(_, entry)| self.spend_hidden(&entry, txn)),
+            Out::YMap(map) => map.iter(txn).try_for_each(|(_, entry)| self.spend_formats_and_embeds(&entry, txn)),
             Out::YArray(array) if view::is_list(array, txn) => {
-                array.iter(txn).try_for_each(|element| self.spend_hidden(&element, txn))
+                array.iter(txn).try_for_each(|element| self.spend_formats_and_embeds(&element, txn))
             }
             Out::YText(text) => self.spend_text(text, txn),
             Out::YXmlText(text) => self.spend_text(text.as_ref(), txn),
-            Out::YXmlElement(element) => element.children(txn).try_for_each(|node| self.spend_hidden(&out(node), txn)),
+            Out::YXmlElement(element) => {
+                element.children(txn).try_for_each(|node| self.spend_formats_and_embeds(&out(node), txn))
+            }
             Out::YXmlFragment(fragment) => {
-                fragment.children(txn).try_for_each(|node| self.spend_hidden(&out(node), txn))
+                fragment.children(txn).try_for_each(|node| self.spend_formats_and_embeds(&out(node), txn))
             }
             Out::Any(_) | Out::YArray(_) | Out::YDoc(_) | Out::UndefinedRef(_) => Some(()),
         }
@@ -47,7 +49,7 @@ impl Budget {
                 Out::Any(embedded) => self.spend_value(embedded)?,
                 nested => {
                     self.spend(view::value(nested.clone(), txn).to_string().len())?;
-                    self.spend_hidden(nested, txn)?;
+                    self.spend_formats_and_embeds(nested, txn)?;
                 }
             }
         }

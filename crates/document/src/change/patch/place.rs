@@ -4,7 +4,7 @@ use conclave_types::limits::MAX_UPDATE_NESTING;
 use serde_json::{Value, json};
 use yrs::{Array, ArrayRef, Map, MapRef, Out, WriteTxn};
 
-use super::{Doing, Done};
+use super::{Done, Patcher};
 use crate::change::shape::{Shape, branch, shape_of_root};
 use crate::emptied::maps;
 use crate::load::DocumentError;
@@ -17,7 +17,7 @@ pub enum Place {
     Element(ArrayRef, Option<u32>),
 }
 
-impl Doing<'_, '_> {
+impl Patcher<'_, '_> {
     pub fn value(&self, field: &str, place: &Place) -> Done<Value> {
         match place {
             Place::Root(root) if self.kinds.contains_key(root) && self.is_empty(root) => Ok(self.kinds[root].clone()),

@@ -5,17 +5,17 @@ use super::*;
 
 #[test]
 fn permanently_rejected_update_is_reported_once_and_not_requested_again() {
-    let mut desk = opened(hocuspocus(), false);
-    desk.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
-    let pushes = desk.pushes();
+    let mut harness = opened(hocuspocus(), false);
+    harness.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
+    let pushes = harness.pushes();
     let full = ApiError::document_too_large(10, 11);
     let reason = not_saved(&hocuspocus(), &full.to_string());
-    desk.refuse(pushes[0], full);
+    harness.refuse(pushes[0], full);
     let refused = hocuspocus().sync_status(false).unwrap();
-    assert_eq!(desk.told(), [reason, refused.clone()], "and no word of the token");
-    desk.refuse(pushes[1], ApiError::need_sync());
-    assert_eq!(desk.told(), [refused], "the reason is told once");
-    assert_eq!(desk.out.close, None, "reads go on");
+    assert_eq!(harness.told(), [reason, refused.clone()], "and no word of the token");
+    harness.refuse(pushes[1], ApiError::need_sync());
+    assert_eq!(harness.told(), [refused], "the reason is told once");
+    assert_eq!(harness.out.close, None, "reads go on");
 }
 
 /// The deletion of client 1's first element.
@@ -36,26 +36,26 @@ fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
         let reason = "a picture of 9 MB in `m`; at most 3 MB";
         let named = not_saved(&dialect, reason);
         for was_offline in [false, true] {
-            let mut desk = opened(dialect.clone(), false);
+            let mut harness = opened(dialect.clone(), false);
             let image = picture((9 << 20) - 100);
             match was_offline {
-                false => desk.synced().hear(Message::Update(&image)),
-                true => desk.hear(Message::SyncStep1(&[0])).live().hear(Message::SyncStep2(&image)),
+                false => harness.synced().hear(Message::Update(&image)),
+                true => harness.hear(Message::SyncStep1(&[0])).live().hear(Message::SyncStep2(&image)),
             };
-            let frames = desk.frames();
+            let frames = harness.frames();
             let Some((sequence, Request::PushUpdate(push))) = frames.last() else { panic!("{} frames", frames.len()) };
             assert_eq!(push.update[..], [1, 1, 1, 0, 0x21, 1, 1, b'm', 1, b'k', 1, 1, 1, 1, 0, 1], "its clock is kept");
-            let told = desk.told();
+            let told = harness.told();
             assert_eq!(told[told.len() - 2..], [named.clone(), dialect.update(&REMOVED)], "the editor deletes it too");
-            desk.answer(*sequence, pushed());
-            assert_eq!(desk.told(), Vec::from_iter(dialect.sync_status(true)), "its document is the room's");
-            for _ in 0..2 * MAX_ASKED {
-                desk.hear(Message::Update(&SECOND));
-                let pushes = desk.pushes();
-                desk.answer(pushes[0], pushed());
-                assert_eq!(desk.told(), Vec::from_iter(dialect.sync_status(true)), "nothing is said again");
+            harness.answer(*sequence, pushed());
+            assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)), "its document is the room's");
+            for _ in 0..2 * MAX_SYNC_REQUESTS {
+                harness.hear(Message::Update(&SECOND));
+                let pushes = harness.pushes();
+                harness.answer(pushes[0], pushed());
+                assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)), "nothing is said again");
             }
-            assert_eq!(desk.out.close, None);
+            assert_eq!(harness.out.close, None);
         }
     }
 }
@@ -70,9 +70,9 @@ fn number_of_reported_reasons_per_update_is_limited() {
     (0..300).for_each(|number| update.extend([2, 1, 1, b'A' + (number / 10) as u8, 1, 1, b'1']));
     update.push(0);
     let plain = Dialect::YWebsocket;
-    let mut desk = opened(plain.clone(), false);
-    desk.synced().hear(Message::Update(&update));
-    let told = desk.told();
+    let mut harness = opened(plain.clone(), false);
+    harness.synced().hear(Message::Update(&update));
+    let told = harness.told();
     let first = plain.denied("a value in `A`: JSON content is not supported");
     assert_eq!((told.len(), &told[0], &told[16]), (MAX_REASONS + 2, &first, &plain.denied(MORE_LEFT_OUT)));
 }
@@ -80,117 +80,117 @@ fn number_of_reported_reasons_per_update_is_limited() {
 #[test]
 fn value_too_large_for_old_hosts_is_deferred_until_the_upgrade() {
     for host_says_so in [true, false] {
-        let mut desk = opened(Dialect::YWebsocket, false);
+        let mut harness = opened(Dialect::YWebsocket, false);
         let max_update_bytes = if host_says_so { 512 << 10 } else { 0 };
         let limits = Some(Limits { max_update_bytes, ..Default::default() });
-        desk.take(ServerFrame {
+        harness.take(ServerFrame {
             body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
             ..Default::default()
         });
-        desk.synced().hear(Message::Update(&picture(600 << 10)));
-        for sequence in desk.pushes() {
+        harness.synced().hear(Message::Update(&picture(600 << 10)));
+        for sequence in harness.pushes() {
             assert!(!host_says_so, "it is not even sent");
-            desk.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
+            harness.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
         }
-        assert_eq!(desk.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
+        assert_eq!(harness.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
         // Later edits are deferred too, and the connection stays open.
-        desk.hear(Message::Update(&SECOND));
-        let pushes = desk.pushes();
-        desk.refuse(pushes[0], ApiError::need_sync());
-        assert_eq!((desk.told(), &desk.out.close), (Vec::new(), &None));
+        harness.hear(Message::Update(&SECOND));
+        let pushes = harness.pushes();
+        harness.refuse(pushes[0], ApiError::need_sync());
+        assert_eq!((harness.told(), &harness.out.close), (Vec::new(), &None));
         let asked = Dialect::YWebsocket.sync_step_1(&[0]);
-        desk.editor.ping(&mut desk.out);
-        assert_eq!(desk.told().contains(&asked), !host_says_so, "only a host that knows less is tried again");
-        desk.editor.set_upgraded();
-        desk.editor.ping(&mut desk.out);
-        assert_eq!(desk.told().contains(&asked), host_says_so);
-        desk.hear(Message::SyncStep2(&picture(600 << 10)));
-        let pushes = desk.pushes();
-        desk.answer(pushes[0], pushed());
-        desk.editor.ping(&mut desk.out);
-        assert!(!desk.told().contains(&Dialect::YWebsocket.sync_step_1(&[1, 1, 1])), "it is saved");
+        harness.editor.ping(&mut harness.out);
+        assert_eq!(harness.told().contains(&asked), !host_says_so, "only a host that knows less is tried again");
+        harness.editor.set_upgraded();
+        harness.editor.ping(&mut harness.out);
+        assert_eq!(harness.told().contains(&asked), host_says_so);
+        harness.hear(Message::SyncStep2(&picture(600 << 10)));
+        let pushes = harness.pushes();
+        harness.answer(pushes[0], pushed());
+        harness.editor.ping(&mut harness.out);
+        assert!(!harness.told().contains(&Dialect::YWebsocket.sync_step_1(&[1, 1, 1])), "it is saved");
     }
 }
 
 #[test]
 fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
     let plain = Dialect::YWebsocket;
-    let mut desk = opened(plain.clone(), false);
+    let mut harness = opened(plain.clone(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
-    desk.take(ServerFrame {
+    harness.take(ServerFrame {
         body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
         ..Default::default()
     });
-    desk.synced().hear(Message::Update(&picture(600 << 10)));
-    desk.told();
-    desk.hear(Message::Update(&REMOVED));
-    let pushes = desk.pushes();
-    desk.refuse(pushes[0], ApiError::need_sync());
-    assert_eq!(desk.told(), [plain.sync_step_1(&[0])]);
+    harness.synced().hear(Message::Update(&picture(600 << 10)));
+    harness.told();
+    harness.hear(Message::Update(&REMOVED));
+    let pushes = harness.pushes();
+    harness.refuse(pushes[0], ApiError::need_sync());
+    assert_eq!(harness.told(), [plain.sync_step_1(&[0])]);
     // The editor resends the picture as garbage-collected, together with the text typed after it.
-    desk.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
-    let pushes = desk.pushes();
-    desk.answer(pushes[0], pushed());
-    desk.editor.set_upgraded();
-    desk.editor.ping(&mut desk.out);
-    assert!(!desk.told().contains(&plain.sync_step_1(&[1, 1, 2])), "nothing is held any more");
+    harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
+    let pushes = harness.pushes();
+    harness.answer(pushes[0], pushed());
+    harness.editor.set_upgraded();
+    harness.editor.ping(&mut harness.out);
+    assert!(!harness.told().contains(&plain.sync_step_1(&[1, 1, 2])), "nothing is held any more");
 }
 
 #[test]
 fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
     for dialect in [Dialect::YWebsocket, hocuspocus()] {
-        let mut desk = opened(dialect.clone(), false);
-        desk.hear(Message::SyncStep1(&[0])).live();
-        desk.frames();
-        desk.told();
+        let mut harness = opened(dialect.clone(), false);
+        harness.hear(Message::SyncStep1(&[0])).live();
+        harness.frames();
+        harness.told();
         // Client 1 has "a", a missing letter and then "c". Client 2 has "x".
         let rest = [10, 1, 0x84, 1, 1, 1, b'c'];
         let hole = [&[2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 3, 1, 0, 4, 1, 1, b't', 1, b'a'], &rest[..], &[0]].concat();
-        desk.hear(Message::SyncStep2(&hole));
-        let frames = desk.frames();
+        harness.hear(Message::SyncStep2(&hole));
+        let frames = harness.frames();
         let [(sequence, Request::PushUpdate(push))] = &frames[..] else { panic!("{frames:?}") };
         assert_eq!(push.update[..], [2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0]);
-        assert_eq!(desk.told(), [not_saved(&dialect, HOLES)], "before Hocuspocus counts as synced");
-        desk.answer(*sequence, pushed());
-        assert_eq!(desk.told(), Vec::from_iter(dialect.sync_status(true)));
-        desk.event(update(&[1, 1, 3, 0, 4, 1, 1, b't', 1, b'y', 0], 0, false));
-        assert_eq!(desk.told().len(), 1, "that was not what is missing");
-        desk.event(update(&SECOND, 0, false));
+        assert_eq!(harness.told(), [not_saved(&dialect, HOLES)], "before Hocuspocus counts as synced");
+        harness.answer(*sequence, pushed());
+        assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)));
+        harness.event(update(&[1, 1, 3, 0, 4, 1, 1, b't', 1, b'y', 0], 0, false));
+        assert_eq!(harness.told().len(), 1, "that was not what is missing");
+        harness.event(update(&SECOND, 0, false));
         let known = [3, 3, 1, 2, 1, 1, 2];
-        assert_eq!(desk.told(), [dialect.update(&SECOND), dialect.sync_step_1(&known)]);
+        assert_eq!(harness.told(), [dialect.update(&SECOND), dialect.sync_step_1(&known)]);
         let c = [1, 1, 1, 2, 0x84, 1, 1, 1, b'c', 0];
-        desk.hear(Message::SyncStep2(&c));
-        let frames = desk.frames();
+        harness.hear(Message::SyncStep2(&c));
+        let frames = harness.frames();
         assert!(matches!(&frames[..], [(_, Request::PushUpdate(push))] if push.update == c[..]), "{frames:?}");
-        assert_eq!((desk.told(), &desk.out.close), (Vec::new(), &None));
+        assert_eq!((harness.told(), &harness.out.close), (Vec::new(), &None));
     }
 }
 
 #[test]
 fn hocuspocus_editor_is_notified_once_that_a_value_awaits_an_upgrade() {
-    let mut desk = opened(hocuspocus(), false);
+    let mut harness = opened(hocuspocus(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
-    desk.take(ServerFrame {
+    harness.take(ServerFrame {
         body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
         ..Default::default()
     });
     let refused = hocuspocus().sync_status(false).unwrap();
-    desk.synced().hear(Message::Update(&picture(600 << 10)));
-    assert_eq!(desk.told(), [not_saved(&hocuspocus(), UPGRADED), refused.clone()]);
-    desk.hear(Message::Update(&SECOND));
-    let pushes = desk.pushes();
-    desk.refuse(pushes[0], ApiError::need_sync());
-    assert_eq!(desk.told(), [refused], "what was typed behind it waits too");
+    harness.synced().hear(Message::Update(&picture(600 << 10)));
+    assert_eq!(harness.told(), [not_saved(&hocuspocus(), UPGRADED), refused.clone()]);
+    harness.hear(Message::Update(&SECOND));
+    let pushes = harness.pushes();
+    harness.refuse(pushes[0], ApiError::need_sync());
+    assert_eq!(harness.told(), [refused], "what was typed behind it waits too");
 }
 
 #[test]
 fn stale_state_vector_from_a_new_host_does_not_lower_known_clocks() {
     let plain = Dialect::YWebsocket;
-    let mut desk = opened(plain.clone(), false);
-    desk.synced().hear(Message::Update(&FIRST));
-    let pushes = desk.pushes();
-    desk.answer(pushes[0], pushed()).live().hear(Message::SyncStep1(&[0]));
-    assert_eq!(desk.told(), [plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[1, 1, 1])]);
+    let mut harness = opened(plain.clone(), false);
+    harness.synced().hear(Message::Update(&FIRST));
+    let pushes = harness.pushes();
+    harness.answer(pushes[0], pushed()).live().hear(Message::SyncStep1(&[0]));
+    assert_eq!(harness.told(), [plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[1, 1, 1])]);
 }
 
 /// The catch-up update for a lagging editor can be as large as the whole document.
@@ -205,11 +205,11 @@ fn catch_up_update_over_the_client_limit_advances_the_known_clocks() {
         update.extend([0, 4, 1, 1, b't', 1, b'a']);
     }
     update.push(0);
-    let mut desk = opened(Dialect::YWebsocket, false);
-    desk.synced().event(Kind::DocumentUpdate(DocumentUpdate { update: update.into(), ..Default::default() }));
-    desk.told();
-    desk.hear(Message::SyncStep1(&[0]));
-    let asked = desk.told().pop().expect("it is asked");
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced().event(Kind::DocumentUpdate(DocumentUpdate { update: update.into(), ..Default::default() }));
+    harness.told();
+    harness.hear(Message::SyncStep1(&[0]));
+    let asked = harness.told().pop().expect("it is asked");
     let Ok(Message::SyncStep1(vector)) = Message::read(&asked) else { panic!("{asked:?}") };
     assert_eq!(decode_state_vector(vector).map(|clocks| clocks.len() as u64), Ok(CLIENTS));
 }
@@ -217,18 +217,18 @@ fn catch_up_update_over_the_client_limit_advances_the_known_clocks() {
 #[test]
 fn document_full_error_is_reported_once_and_not_per_keystroke() {
     let plain = Dialect::YWebsocket;
-    let mut desk = opened(plain.clone(), false);
-    desk.synced().hear(Message::Update(&FIRST));
-    let pushes = desk.pushes();
+    let mut harness = opened(plain.clone(), false);
+    harness.synced().hear(Message::Update(&FIRST));
+    let pushes = harness.pushes();
     let full = ApiError::document_too_large(10, 11);
     let reason = frame_status(&full.into()).message;
-    desk.refuse(pushes[0], ApiError::document_too_large(10, 11));
-    assert_eq!(desk.told(), [plain.denied(&reason)]);
-    for _ in 0..2 * MAX_ASKED {
-        desk.hear(Message::Update(&SECOND));
-        let pushes = desk.pushes();
-        desk.refuse(pushes[0], ApiError::need_sync());
-        assert_eq!((desk.told(), &desk.out.close), (Vec::new(), &None));
+    harness.refuse(pushes[0], ApiError::document_too_large(10, 11));
+    assert_eq!(harness.told(), [plain.denied(&reason)]);
+    for _ in 0..2 * MAX_SYNC_REQUESTS {
+        harness.hear(Message::Update(&SECOND));
+        let pushes = harness.pushes();
+        harness.refuse(pushes[0], ApiError::need_sync());
+        assert_eq!((harness.told(), &harness.out.close), (Vec::new(), &None));
     }
 }
 
@@ -236,32 +236,32 @@ fn document_full_error_is_reported_once_and_not_per_keystroke() {
 fn deletion_triggers_a_rate_limited_retry_of_rejected_updates() {
     let [durable, refused] = [true, false].map(|durable| hocuspocus().sync_status(durable).unwrap());
     let (asked, full) = (hocuspocus().sync_step_1(&[0]), || ApiError::document_too_large(10, 11));
-    let mut desk = opened(hocuspocus(), false);
-    desk.synced().hear(Message::Update(&FIRST));
-    let pushes = desk.pushes();
-    desk.refuse(pushes[0], full());
-    assert_eq!(desk.told(), [not_saved(&hocuspocus(), &full().to_string()), refused]);
-    let delete = |desk: &mut Desk| {
-        desk.hear(Message::Update(&REMOVED));
-        let pushes = desk.pushes();
-        desk.answer(pushes[0], pushed());
-        desk.told()
+    let mut harness = opened(hocuspocus(), false);
+    harness.synced().hear(Message::Update(&FIRST));
+    let pushes = harness.pushes();
+    harness.refuse(pushes[0], full());
+    assert_eq!(harness.told(), [not_saved(&hocuspocus(), &full().to_string()), refused]);
+    let delete = |harness: &mut Harness| {
+        harness.hear(Message::Update(&REMOVED));
+        let pushes = harness.pushes();
+        harness.answer(pushes[0], pushed());
+        harness.told()
     };
-    assert_eq!(delete(&mut desk), [durable.clone(), asked.clone()]);
-    desk.hear(Message::SyncStep2(&BOTH));
-    let pushes = desk.pushes();
-    desk.refuse(pushes[0], full());
-    assert_eq!(desk.told(), Vec::<Vec<u8>>::new(), "the editor does not count its answer");
+    assert_eq!(delete(&mut harness), [durable.clone(), asked.clone()]);
+    harness.hear(Message::SyncStep2(&BOTH));
+    let pushes = harness.pushes();
+    harness.refuse(pushes[0], full());
+    assert_eq!(harness.told(), Vec::<Vec<u8>>::new(), "the editor does not count its answer");
     // The rejected update still does not fit in the document.
     for _ in 0..3 {
-        assert_eq!(delete(&mut desk), std::slice::from_ref(&durable));
+        assert_eq!(delete(&mut harness), std::slice::from_ref(&durable));
     }
-    desk.editor.ping(&mut desk.out);
-    assert_eq!(desk.told(), [asked]);
-    desk.hear(Message::SyncStep2(&FIRST));
-    let pushes = desk.pushes();
-    desk.answer(pushes[0], pushed());
-    assert_eq!(desk.told(), [durable], "what was refused is durable now");
-    desk.editor.ping(&mut desk.out);
-    assert_eq!(desk.told(), Vec::<Vec<u8>>::new());
+    harness.editor.ping(&mut harness.out);
+    assert_eq!(harness.told(), [asked]);
+    harness.hear(Message::SyncStep2(&FIRST));
+    let pushes = harness.pushes();
+    harness.answer(pushes[0], pushed());
+    assert_eq!(harness.told(), [durable], "what was refused is durable now");
+    harness.editor.ping(&mut harness.out);
+    assert_eq!(harness.told(), Vec::<Vec<u8>>::new());
 }

@@ -21,7 +21,7 @@ impl Topics {
     pub fn of(claims: &Claims, named: &[Topic]) -> Result<Topics, Fault> {
         if named.is_empty() {
             return Ok(Topics {
-                documents: claims.may_open_some(),
+                documents: claims.may_open_any_document(),
                 messages: claims.may_read_messages(),
                 queues: claims.may_list_queues(),
                 participants: claims.may_list_participants(),

@@ -33,14 +33,14 @@ use crate::retained::RetainedBudget;
 /// an abusive session reaches this limit.
 const BYTES_LIMIT: usize = 1 << 20;
 /// Retry delay suggested to a client whose request did not fit in the budget.
-const BEGIN_AGAIN_AFTER: Duration = Duration::from_millis(250);
+const RESTART_DELAY: Duration = Duration::from_millis(250);
 
 /// Field number of `ClientFrame.subscription`.
 const SUBSCRIPTION: u32 = 3;
 const READ_BEFORE: &str = "the frame was read when it was sent";
 
 #[derive(Debug)]
-pub struct Standing {
+pub struct ActiveRequests {
     /// Unanswered requests that become active if they succeed, by sequence number. The ledger's limits bound their
     /// number.
     asked: BTreeMap<u64, Asked>,
@@ -95,14 +95,14 @@ pub struct Resumed {
     pub ended: Vec<Bytes>,
 }
 
-impl Standing {
+impl ActiveRequests {
     pub fn new(budget: Arc<RetainedBudget>) -> Self {
-        Standing { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
+        ActiveRequests { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
     }
 
-    /// Records a frame that is about to be sent. `owed` is true if the frame expects a reply. If this frame ends an
+    /// Records a frame that is about to be sent. `expects_reply` is true if the frame expects a reply. If this frame ends an
     /// unanswered request and must be resent after it, returns that request's sequence number.
-    pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, owed: bool, frame: &[u8]) -> Option<u64> {
+    pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, expects_reply: bool, frame: &[u8]) -> Option<u64> {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
@@ -111,11 +111,13 @@ impl Standing {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
             }
-            body::UNSUBSCRIBE => return self.ending(Subject::Subscription(envelope.subscription)).filter(|_| !owed),
-            body::DETACH_PARTICIPANT => return self.ending(Subject::Participant).filter(|_| !owed),
+            body::UNSUBSCRIBE => {
+                return self.ending(Subject::Subscription(envelope.subscription)).filter(|_| !expects_reply);
+            }
+            body::DETACH_PARTICIPANT => return self.ending(Subject::Participant).filter(|_| !expects_reply),
             _ => return None,
         };
-        match (owed, envelope.sequence) {
+        match (expects_reply, envelope.sequence) {
             (true, sequence) => {
                 self.asked.insert(sequence, Asked { subject, credit: 0 });
             }
@@ -140,7 +142,7 @@ impl Standing {
         let Kept::Frame(before) = frame else { return };
         if let Ok(with_credit) = with_credit(before, credit) {
             let before = std::mem::replace(frame, Kept::Forgotten);
-            self.give_back(&before);
+            self.release(&before);
             let kept = self.keep(&with_credit);
             if let Some(subscription) = self.subscriptions.get_mut(&number) {
                 subscription.frame = kept;
@@ -207,13 +209,13 @@ impl Standing {
 
     pub fn subscription_ended(&mut self, number: u64) {
         if let Some(ended) = self.subscriptions.remove(&number) {
-            self.give_back(&ended.frame);
+            self.release(&ended.frame);
         }
     }
 
     pub fn participant_ended(&mut self) {
         if let Some(ended) = self.participant.take() {
-            self.give_back(&ended);
+            self.release(&ended);
         }
     }
 
@@ -244,17 +246,17 @@ impl Standing {
 
     fn keep(&mut self, frame: &[u8]) -> Kept {
         let frame = Bytes::from(without_sequence(frame).expect(READ_BEFORE));
-        if self.bytes + frame.len() > BYTES_LIMIT || !self.budget.take_standing(frame.len()) {
+        if self.bytes + frame.len() > BYTES_LIMIT || !self.budget.reserve_long_lived(frame.len()) {
             return Kept::Forgotten;
         }
         self.bytes += frame.len();
         Kept::Frame(frame)
     }
 
-    fn give_back(&mut self, kept: &Kept) {
+    fn release(&mut self, kept: &Kept) {
         if let Kept::Frame(frame) = kept {
             self.bytes -= frame.len();
-            self.budget.give_back_standing(frame.len());
+            self.budget.release_long_lived(frame.len());
         }
     }
 }
@@ -269,9 +271,9 @@ impl Asked {
     }
 }
 
-impl Drop for Standing {
+impl Drop for ActiveRequests {
     fn drop(&mut self) {
-        self.budget.give_back_standing(self.bytes);
+        self.budget.release_long_lived(self.bytes);
     }
 }
 
@@ -296,7 +298,7 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
 /// Builds the status frame that reports a subscription (0 for the participant) as ended by the host failure.
 fn ended(subscription: u64) -> Bytes {
     let why = "the gateway keeps too much to go on with this at another host: begin it again";
-    let status = ApiError::new(ErrorReason::Overloaded, why).retry_after(BEGIN_AGAIN_AFTER);
+    let status = ApiError::new(ErrorReason::Overloaded, why).retry_after(RESTART_DELAY);
     let body = Some(server_frame::Body::Status(status.into()));
     framed(&ServerFrame { subscription, body, ..Default::default() })
 }
@@ -313,8 +315,8 @@ mod tests {
     const ATTACHED: Option<Body<'static>> = Some(Body { field: body::ATTACH_PARTICIPANT, message: &[] });
     const FAILED: Option<Body<'static>> = Some(Body { field: body::STATUS, message: &[] });
 
-    fn standing() -> Standing {
-        Standing::new(RetainedBudget::new(1 << 20))
+    fn active_requests() -> ActiveRequests {
+        ActiveRequests::new(RetainedBudget::new(1 << 20))
     }
 
     fn subscribe(resource: &str, after_revision: u64) -> Asked {
@@ -325,26 +327,26 @@ mod tests {
         Asked::AttachParticipant(AttachParticipantRequest { role: role.to_owned(), ..Default::default() })
     }
 
-    fn send(standing: &mut Standing, sequence: u64, subscription: u64, asked: Asked) -> Vec<u8> {
+    fn send(active_requests: &mut ActiveRequests, sequence: u64, subscription: u64, asked: Asked) -> Vec<u8> {
         let frame = ClientFrame { sequence, subscription, body: Some(asked), ..Default::default() }.encode_to_vec();
-        standing.sent(&ClientEnvelope::peek(&frame).unwrap(), sequence > 0, &frame);
+        active_requests.sent(&ClientEnvelope::peek(&frame).unwrap(), sequence > 0, &frame);
         frame
     }
 
-    fn unsubscribe(standing: &mut Standing, subscription: u64) -> Option<u64> {
+    fn unsubscribe(active_requests: &mut ActiveRequests, subscription: u64) -> Option<u64> {
         let body = Some(Asked::Unsubscribe(Unsubscribe {}));
         let frame = ClientFrame { subscription, body, ..Default::default() }.encode_to_vec();
-        standing.sent(&ClientEnvelope::peek(&frame).unwrap(), false, &frame)
+        active_requests.sent(&ClientEnvelope::peek(&frame).unwrap(), false, &frame)
     }
 
-    fn begin(standing: &mut Standing, sequence: u64, subscription: u64, asked: Asked) {
+    fn begin(active_requests: &mut ActiveRequests, sequence: u64, subscription: u64, asked: Asked) {
         let reply = if subscription > 0 { SUBSCRIBED } else { ATTACHED };
-        let frame = send(standing, sequence, subscription, asked);
-        standing.answered(sequence, reply, &frame);
+        let frame = send(active_requests, sequence, subscription, asked);
+        active_requests.answered(sequence, reply, &frame);
     }
 
-    fn resumed(standing: &mut Standing) -> Vec<ClientFrame> {
-        let Resumed { participant, subscriptions, .. } = standing.resume();
+    fn resumed(active_requests: &mut ActiveRequests) -> Vec<ClientFrame> {
+        let Resumed { participant, subscriptions, .. } = active_requests.resume();
         participant
             .into_iter()
             .chain(subscriptions)
@@ -358,17 +360,17 @@ mod tests {
 
     #[test]
     fn subscriptions_resume_after_their_last_delivered_revision() {
-        let mut standing = standing();
-        begin(&mut standing, 1, 9, subscribe("nine", 4));
-        begin(&mut standing, 2, 3, subscribe("three", 4));
-        begin(&mut standing, 3, 0, attach("guest"));
-        standing.reached(3, 7);
-        standing.reached(3, 8);
-        standing.reached(5, 11);
+        let mut active_requests = active_requests();
+        begin(&mut active_requests, 1, 9, subscribe("nine", 4));
+        begin(&mut active_requests, 2, 3, subscribe("three", 4));
+        begin(&mut active_requests, 3, 0, attach("guest"));
+        active_requests.reached(3, 7);
+        active_requests.reached(3, 8);
+        active_requests.reached(5, 11);
         let expected =
             [unnumbered(0, attach("guest")), unnumbered(3, subscribe("three", 8)), unnumbered(9, subscribe("nine", 4))];
-        assert_eq!(resumed(&mut standing), expected);
-        assert_eq!(resumed(&mut standing), expected, "every time");
+        assert_eq!(resumed(&mut active_requests), expected);
+        assert_eq!(resumed(&mut active_requests), expected, "every time");
     }
 
     #[test]
@@ -377,47 +379,47 @@ mod tests {
             let resource = "rooms/lab/documents/notes".to_owned();
             Asked::Subscribe(Subscribe { resource, after_revision, create, ..Default::default() })
         };
-        let mut standing = standing();
-        begin(&mut standing, 1, 1, document(0, None));
-        assert_eq!(resumed(&mut standing), [unnumbered(1, document(0, None))], "nothing came of it");
-        standing.reached(1, 300);
-        assert_eq!(resumed(&mut standing), [unnumbered(1, document(300, Some(false)))]);
+        let mut active_requests = active_requests();
+        begin(&mut active_requests, 1, 1, document(0, None));
+        assert_eq!(resumed(&mut active_requests), [unnumbered(1, document(0, None))], "nothing came of it");
+        active_requests.reached(1, 300);
+        assert_eq!(resumed(&mut active_requests), [unnumbered(1, document(300, Some(false)))]);
     }
 
     #[test]
     fn only_successful_requests_are_resent_to_a_new_host() {
-        let mut standing = standing();
-        let frame = send(&mut standing, 1, 1, subscribe("one", 0));
-        assert!(resumed(&mut standing).is_empty(), "the ledger has it until it is answered");
-        standing.answered(1, FAILED, &frame);
-        assert!(resumed(&mut standing).is_empty());
-        begin(&mut standing, 2, 0, attach("first"));
-        let frame = send(&mut standing, 3, 0, attach("second"));
-        standing.answered(3, FAILED, &frame);
-        assert_eq!(resumed(&mut standing), [unnumbered(0, attach("first"))], "the one before stands");
-        begin(&mut standing, 4, 0, attach("third"));
-        assert_eq!(resumed(&mut standing), [unnumbered(0, attach("third"))], "the newest stands");
-        assert!(standing.asked.is_empty());
+        let mut active_requests = active_requests();
+        let frame = send(&mut active_requests, 1, 1, subscribe("one", 0));
+        assert!(resumed(&mut active_requests).is_empty(), "the ledger has it until it is answered");
+        active_requests.answered(1, FAILED, &frame);
+        assert!(resumed(&mut active_requests).is_empty());
+        begin(&mut active_requests, 2, 0, attach("first"));
+        let frame = send(&mut active_requests, 3, 0, attach("second"));
+        active_requests.answered(3, FAILED, &frame);
+        assert_eq!(resumed(&mut active_requests), [unnumbered(0, attach("first"))], "the one before stands");
+        begin(&mut active_requests, 4, 0, attach("third"));
+        assert_eq!(resumed(&mut active_requests), [unnumbered(0, attach("third"))], "the newest stands");
+        assert!(active_requests.asked.is_empty());
     }
 
     #[test]
     fn request_ended_before_its_reply_is_not_resent_to_a_new_host() {
-        let mut standing = standing();
-        let begun = send(&mut standing, 1, 1, subscribe("one", 0));
-        assert_eq!(unsubscribe(&mut standing, 1), Some(1), "to be sent again behind it");
-        standing.answered(1, SUBSCRIBED, &begun);
-        let attached = send(&mut standing, 3, 0, attach("guest"));
-        send(&mut standing, 4, 0, Asked::DetachParticipant(DetachParticipantRequest::default()));
-        standing.answered(3, ATTACHED, &attached);
-        assert!(resumed(&mut standing).is_empty());
+        let mut active_requests = active_requests();
+        let begun = send(&mut active_requests, 1, 1, subscribe("one", 0));
+        assert_eq!(unsubscribe(&mut active_requests, 1), Some(1), "to be sent again behind it");
+        active_requests.answered(1, SUBSCRIBED, &begun);
+        let attached = send(&mut active_requests, 3, 0, attach("guest"));
+        send(&mut active_requests, 4, 0, Asked::DetachParticipant(DetachParticipantRequest::default()));
+        active_requests.answered(3, ATTACHED, &attached);
+        assert!(resumed(&mut active_requests).is_empty());
         // Subscribe again with the same subscription number.
-        begin(&mut standing, 5, 1, subscribe("one", 0));
-        assert_eq!(unsubscribe(&mut standing, 1), None, "it was answered");
-        let begun = send(&mut standing, 6, 1, subscribe("one", 0));
-        standing.reached(1, 20);
-        standing.answered(6, SUBSCRIBED, &begun);
+        begin(&mut active_requests, 5, 1, subscribe("one", 0));
+        assert_eq!(unsubscribe(&mut active_requests, 1), None, "it was answered");
+        let begun = send(&mut active_requests, 6, 1, subscribe("one", 0));
+        active_requests.reached(1, 20);
+        active_requests.answered(6, SUBSCRIBED, &begun);
         assert_eq!(
-            resumed(&mut standing),
+            resumed(&mut active_requests),
             [unnumbered(1, subscribe("one", 0))],
             "without the cursor of the one before"
         );
@@ -426,79 +428,83 @@ mod tests {
     #[test]
     fn credit_is_merged_into_the_subscription_without_using_more_memory() {
         let budget = RetainedBudget::new(1 << 20);
-        let mut standing = Standing::new(budget.clone());
+        let mut active_requests = ActiveRequests::new(budget.clone());
         let credit = |events| Asked::Credit(Credit { events });
         let with = |credit| {
             let resource = "rooms/lab/queues/jobs".to_owned();
             Asked::Subscribe(Subscribe { resource, window: 1, credit, ..Default::default() })
         };
-        begin(&mut standing, 1, 1, with(0));
-        send(&mut standing, 0, 1, credit(5));
+        begin(&mut active_requests, 1, 1, with(0));
+        send(&mut active_requests, 0, 1, credit(5));
         let kept = budget.used_bytes();
         for _ in 0..20 {
-            send(&mut standing, 0, 1, credit(1));
+            send(&mut active_requests, 0, 1, credit(1));
         }
-        send(&mut standing, 0, 2, credit(9));
+        send(&mut active_requests, 0, 2, credit(9));
         assert_eq!(budget.used_bytes(), kept);
-        assert_eq!(resumed(&mut standing), [unnumbered(1, with(25))]);
+        assert_eq!(resumed(&mut active_requests), [unnumbered(1, with(25))]);
         // Credit granted before the reply is resent after the Subscribe frame, and is merged into it once the reply
         // arrives.
-        let asked = send(&mut standing, 2, 2, with(0));
-        send(&mut standing, 0, 2, credit(3));
-        send(&mut standing, 0, 2, credit(4));
-        let given: Vec<_> =
-            standing.resume().credit.iter().map(|frame| ClientFrame::decode(&frame[PREFIX_BYTES..]).unwrap()).collect();
+        let asked = send(&mut active_requests, 2, 2, with(0));
+        send(&mut active_requests, 0, 2, credit(3));
+        send(&mut active_requests, 0, 2, credit(4));
+        let given: Vec<_> = active_requests
+            .resume()
+            .credit
+            .iter()
+            .map(|frame| ClientFrame::decode(&frame[PREFIX_BYTES..]).unwrap())
+            .collect();
         assert_eq!(given, [unnumbered(2, credit(7))]);
-        standing.answered(2, SUBSCRIBED, &asked);
-        assert_eq!(resumed(&mut standing), [unnumbered(1, with(25)), unnumbered(2, with(7))]);
-        assert_eq!(standing.resume().credit, Vec::<Bytes>::new());
-        unsubscribe(&mut standing, 1);
-        unsubscribe(&mut standing, 2);
+        active_requests.answered(2, SUBSCRIBED, &asked);
+        assert_eq!(resumed(&mut active_requests), [unnumbered(1, with(25)), unnumbered(2, with(7))]);
+        assert_eq!(active_requests.resume().credit, Vec::<Bytes>::new());
+        unsubscribe(&mut active_requests, 1);
+        unsubscribe(&mut active_requests, 2);
         assert_eq!(budget.used_bytes(), 0);
     }
 
     #[test]
     fn request_with_sequence_zero_is_active_without_a_reply() {
-        let mut standing = standing();
-        send(&mut standing, 0, 1, subscribe("one", 4));
-        send(&mut standing, 0, 0, attach("guest"));
-        assert_eq!(resumed(&mut standing), [unnumbered(0, attach("guest")), unnumbered(1, subscribe("one", 4))]);
-        standing.subscription_ended(1);
-        assert_eq!(resumed(&mut standing), [unnumbered(0, attach("guest"))], "the host did not take it");
+        let mut active_requests = active_requests();
+        send(&mut active_requests, 0, 1, subscribe("one", 4));
+        send(&mut active_requests, 0, 0, attach("guest"));
+        assert_eq!(resumed(&mut active_requests), [unnumbered(0, attach("guest")), unnumbered(1, subscribe("one", 4))]);
+        active_requests.subscription_ended(1);
+        assert_eq!(resumed(&mut active_requests), [unnumbered(0, attach("guest"))], "the host did not take it");
     }
 
     #[test]
     fn ended_requests_release_their_budget() {
         let budget = RetainedBudget::new(1 << 20);
-        let mut standing = Standing::new(budget.clone());
+        let mut active_requests = ActiveRequests::new(budget.clone());
         for round in 0..3 {
-            begin(&mut standing, 3 * round + 1, 1, subscribe("one", 0));
-            begin(&mut standing, 3 * round + 2, 2, subscribe("two", 0));
-            begin(&mut standing, 3 * round + 3, 0, attach("guest"));
+            begin(&mut active_requests, 3 * round + 1, 1, subscribe("one", 0));
+            begin(&mut active_requests, 3 * round + 2, 2, subscribe("two", 0));
+            begin(&mut active_requests, 3 * round + 3, 0, attach("guest"));
         }
         let kept = budget.used_bytes();
         assert!((1..100).contains(&kept), "{kept}: the newest of each");
-        standing.subscription_ended(1);
-        standing.subscription_ended(1);
-        standing.participant_ended();
+        active_requests.subscription_ended(1);
+        active_requests.subscription_ended(1);
+        active_requests.participant_ended();
         assert!((1..kept).contains(&budget.used_bytes()));
-        drop(standing);
+        drop(active_requests);
         assert_eq!(budget.used_bytes(), 0);
     }
 
     #[test]
     fn request_over_budget_is_reported_once_as_ended_on_failover() {
         let budget = RetainedBudget::new(60);
-        let mut standing = Standing::new(budget.clone());
-        begin(&mut standing, 1, 1, subscribe("one", 0));
-        begin(&mut standing, 2, 2, subscribe(&"two".repeat(20), 0));
-        begin(&mut standing, 3, 0, attach(&"guest".repeat(20)));
-        let resumed = standing.resume();
+        let mut active_requests = ActiveRequests::new(budget.clone());
+        begin(&mut active_requests, 1, 1, subscribe("one", 0));
+        begin(&mut active_requests, 2, 2, subscribe(&"two".repeat(20), 0));
+        begin(&mut active_requests, 3, 0, attach(&"guest".repeat(20)));
+        let resumed = active_requests.resume();
         assert_eq!(resumed.subscriptions.len(), 1);
         let told: Vec<_> =
             resumed.ended.iter().map(|frame| ServerFrame::decode(&frame[PREFIX_BYTES..]).unwrap()).collect();
         assert_eq!(told.iter().map(|frame| (frame.reply_to, frame.subscription)).collect::<Vec<_>>(), [(0, 0), (0, 2)]);
         assert!(told.iter().all(|frame| matches!(frame.body, Some(server_frame::Body::Status(_)))));
-        assert_eq!(standing.resume().ended, Vec::<Bytes>::new());
+        assert_eq!(active_requests.resume().ended, Vec::<Bytes>::new());
     }
 }

@@ -22,16 +22,16 @@ const MAX_HOPS: u32 = 3;
 /// 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
 /// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
-const SPENT_WAIT_MS: std::ops::Range<u64> = 250..500;
+const BUDGET_EXHAUSTED_WAIT_MS: std::ops::Range<u64> = 250..500;
 /// Upper limit on the retry delay that a departing host can request.
 const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 
 /// Time that a stream searches for a leader before it reports an error to the client. An election takes a second or
 /// two.
-pub const STREAM_PATIENCE: Duration = Duration::from_secs(10);
-/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_PATIENCE`. It is long because an
+pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. It is long because an
 /// abandoned attachment that commits late supersedes the next attempt with the same token.
-const STREAM_ATTEMPT: Duration = Duration::from_secs(5);
+const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
 #[derive(Debug)]
@@ -74,10 +74,10 @@ pub enum Verdict {
     /// The outcome is unknown: the call may have taken effect.
     Unknown,
     /// The time or the retries ran out before any host accepted the call.
-    NobodyAnswered,
+    NoHostAnswered,
 }
 
-pub struct Course<'a> {
+pub struct RetryLoop<'a> {
     core: &'a Core,
     shard: ShardId,
     asked: Option<ShardHost>,
@@ -86,15 +86,15 @@ pub struct Course<'a> {
     give_up_at: Duration,
 }
 
-impl<'a> Course<'a> {
-    /// Starts a retry loop that keeps retrying for at most `patience`.
-    pub fn new(core: &'a Core, shard: ShardId, patience: Duration) -> Self {
-        Course { core, shard, asked: None, hops: 0, give_up_at: core.clock.monotonic() + patience }
+impl<'a> RetryLoop<'a> {
+    /// Starts a retry loop that keeps retrying for at most `retry_timeout`.
+    pub fn new(core: &'a Core, shard: ShardId, retry_timeout: Duration) -> Self {
+        RetryLoop { core, shard, asked: None, hops: 0, give_up_at: core.clock.monotonic() + retry_timeout }
     }
 
     /// Starts a retry loop whose first attempt was already made on the host `asked`.
-    pub fn after(core: &'a Core, shard: ShardId, patience: Duration, asked: ShardHost) -> Self {
-        Course { asked: Some(asked), ..Course::new(core, shard, patience) }
+    pub fn after(core: &'a Core, shard: ShardId, retry_timeout: Duration, asked: ShardHost) -> Self {
+        RetryLoop { asked: Some(asked), ..RetryLoop::new(core, shard, retry_timeout) }
     }
 
     pub fn remaining(&self) -> Duration {
@@ -106,7 +106,7 @@ impl<'a> Course<'a> {
         if self.asked.is_none() {
             self.asked = self.core.router.first(self.shard);
         }
-        self.asked.clone().ok_or(Verdict::NobodyAnswered)
+        self.asked.clone().ok_or(Verdict::NoHostAnswered)
     }
 
     /// Records that the host of the last attempt served the call as leader.
@@ -128,7 +128,7 @@ impl<'a> Course<'a> {
     {
         loop {
             if let Some(failed) = failed.take()
-                && let ControlFlow::Break(verdict) = self.failed(failed, Repeat::Recognised).await
+                && let ControlFlow::Break(verdict) = self.failed(failed, Repeat::Idempotent).await
             {
                 return Err(given_up(verdict));
             }
@@ -144,7 +144,7 @@ impl<'a> Course<'a> {
                     }
                 }
             };
-            match tokio::time::timeout(STREAM_ATTEMPT.min(self.remaining()), attempt).await {
+            match tokio::time::timeout(STREAM_ATTEMPT_TIMEOUT.min(self.remaining()), attempt).await {
                 Ok(Ok(opened)) => return Ok(opened),
                 Ok(Err(error)) => failed = Some(error),
                 Err(_late) => failed = Some(Failed::cut()),
@@ -157,9 +157,9 @@ impl<'a> Course<'a> {
         self.core.instruments.attempts_failed.add(1);
         let next = retry::next(&failed.failure, repeat);
         tracing::debug!(shard = self.shard.0, failure = ?failed.failure, ?next, "attempt failed");
-        let last_word = || failed.status.clone().map_or(Verdict::NobodyAnswered, Verdict::Pass);
+        let final_verdict = || failed.status.clone().map_or(Verdict::NoHostAnswered, Verdict::Pass);
         match next {
-            Next::Pass => return ControlFlow::Break(last_word()),
+            Next::Pass => return ControlFlow::Break(final_verdict()),
             Next::Unknown => return ControlFlow::Break(Verdict::Unknown),
             Next::Follow => {
                 self.hops += 1;
@@ -175,7 +175,7 @@ impl<'a> Course<'a> {
                 // This host may have just started and not know the leader, so try the leader that the router knows.
                 if let Some(leader) = self.serving_elsewhere() {
                     self.asked = Some(leader);
-                    return self.on_time(last_word);
+                    return self.on_time(final_verdict);
                 }
                 self.hops = 0;
                 let asked_for = retry_after(&failed.failure).unwrap_or_default().min(MAX_GO_AWAY_WAIT);
@@ -194,23 +194,23 @@ impl<'a> Course<'a> {
                 }
                 let spent = !self.core.retries.withdraw();
                 self.move_on();
-                let everybody = self.asked.as_ref().is_none_or(|host| self.core.router.is_suspect(host.node));
-                if (spent || everybody) && self.is_told_of_leader(self.leader_wait()).await {
+                let all_suspect = self.asked.as_ref().is_none_or(|host| self.core.router.is_suspect(host.node));
+                if (spent || all_suspect) && self.wait_for_leader_news(self.leader_wait()).await {
                     self.asked = self.core.router.first(self.shard);
                 }
             }
             Next::After(delay) => {
                 if delay >= self.remaining() || !self.core.retries.withdraw() {
-                    return ControlFlow::Break(last_word());
+                    return ControlFlow::Break(final_verdict());
                 }
                 self.wait(delay).await;
             }
         }
-        self.on_time(last_word)
+        self.on_time(final_verdict)
     }
 
-    fn on_time(&self, last_word: impl FnOnce() -> Verdict) -> ControlFlow<Verdict> {
-        if self.remaining().is_zero() { ControlFlow::Break(last_word()) } else { ControlFlow::Continue(()) }
+    fn on_time(&self, final_verdict: impl FnOnce() -> Verdict) -> ControlFlow<Verdict> {
+        if self.remaining().is_zero() { ControlFlow::Break(final_verdict()) } else { ControlFlow::Continue(()) }
     }
 
     /// Returns the router's serving leader if it is not the host just tried. Limited to `MAX_HOPS` times, because the
@@ -242,22 +242,22 @@ impl<'a> Course<'a> {
     /// Returns the delay before the next attempt to find a leader. An exhausted retry budget only lengthens the delay,
     /// because failing would turn one election into errors for all clients.
     fn leader_wait(&self) -> Duration {
-        let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { SPENT_WAIT_MS };
+        let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { BUDGET_EXHAUSTED_WAIT_MS };
         self.core.jitter.duration_ms(range)
     }
 
     /// Waits up to `most` for news of a leader. Then selects that leader, or the next replica on timeout.
     async fn wait_for_leader(&mut self, most: Duration) {
-        if self.is_told_of_leader(most).await {
+        if self.wait_for_leader_news(most).await {
             self.asked = self.core.router.first(self.shard);
         } else {
             self.move_on();
         }
     }
 
-    async fn is_told_of_leader(&self, most: Duration) -> bool {
+    async fn wait_for_leader_news(&self, most: Duration) -> bool {
         tokio::select! {
-            () = self.core.router.news_of_leader(self.shard) => true,
+            () = self.core.router.new_leader_serving(self.shard) => true,
             () = self.wait(most) => false,
         }
     }
@@ -271,7 +271,7 @@ impl<'a> Course<'a> {
 fn given_up(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Pass(status) if status.code() != Code::Ok => status,
-        Verdict::Pass(_) | Verdict::Unknown | Verdict::NobodyAnswered => ApiError::no_leader().into(),
+        Verdict::Pass(_) | Verdict::Unknown | Verdict::NoHostAnswered => ApiError::no_leader().into(),
     }
 }
 
@@ -309,15 +309,18 @@ mod tests {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });
-        let mut course = Course::after(&core, SHARD, STREAM_PATIENCE, host(1));
+        let mut retry_loop = RetryLoop::after(&core, SHARD, STREAM_RETRY_TIMEOUT, host(1));
         for _ in 0..MAX_HOPS {
-            course.asked = Some(host(1));
-            let next = course.failed(refused(None), Repeat::Recognised).now_or_never();
+            retry_loop.asked = Some(host(1));
+            let next = retry_loop.failed(refused(None), Repeat::Idempotent).now_or_never();
             assert!(matches!(next, Some(ControlFlow::Continue(()))), "without a wait");
-            assert_eq!(course.target().unwrap(), host(3));
+            assert_eq!(retry_loop.target().unwrap(), host(3));
         }
-        course.asked = Some(host(1));
-        assert!(course.failed(refused(None), Repeat::Recognised).now_or_never().is_none(), "what is known may be old");
+        retry_loop.asked = Some(host(1));
+        assert!(
+            retry_loop.failed(refused(None), Repeat::Idempotent).now_or_never().is_none(),
+            "what is known may be old"
+        );
     }
 
     #[tokio::test]
@@ -326,13 +329,13 @@ mod tests {
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         // Exhaust the retry budget, so that any wait would be long.
         while core.retries.withdraw() {}
-        let mut course = Course::after(&core, SHARD, STREAM_PATIENCE, host(1));
-        assert!(course.failed(refused(Some(&host(3))), Repeat::Recognised).await.is_continue());
-        assert_eq!(course.target().unwrap(), host(3));
-        let mut waiting = Box::pin(course.failed(refused(None), Repeat::Recognised));
+        let mut retry_loop = RetryLoop::after(&core, SHARD, STREAM_RETRY_TIMEOUT, host(1));
+        assert!(retry_loop.failed(refused(Some(&host(3))), Repeat::Idempotent).await.is_continue());
+        assert_eq!(retry_loop.target().unwrap(), host(3));
+        let mut waiting = Box::pin(retry_loop.failed(refused(None), Repeat::Idempotent));
         assert!(waiting.as_mut().now_or_never().is_none());
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });
         assert!(waiting.now_or_never().is_some_and(|next| next.is_continue()), "the wait is over");
-        assert_eq!(course.target().unwrap(), host(3));
+        assert_eq!(retry_loop.target().unwrap(), host(3));
     }
 }

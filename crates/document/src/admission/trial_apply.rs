@@ -18,10 +18,10 @@ use crate::structure::Bounds;
 
 /// Maximum size of an update that gets a trial run. Human edits are smaller. Larger updates are whole documents or
 /// pasted text, for which the trial would be too slow.
-const MAX_REHEARSED_BYTES: usize = 4 << 10;
+const MAX_TRIAL_BYTES: usize = 4 << 10;
 
-pub fn rehearse(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
-    if update.len() > MAX_REHEARSED_BYTES {
+pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
+    if update.len() > MAX_TRIAL_BYTES {
         return Ok(());
     }
     let refused = |error: DocumentError| UpdateError::Inapplicable(error.to_string());
@@ -29,7 +29,7 @@ pub fn rehearse(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), U
     let decoded = if survey.is_structured { placed(&stage, update, survey)?.unwrap_or(decoded) } else { decoded };
     let stage = decode(&stage)?;
     let mut loaded = Loaded::empty(YjsClient(0));
-    loaded.has_levels(survey.types);
+    loaded.set_nesting_depth(survey.types);
     if survey.subdocuments > 0 {
         loaded.has_subdocuments();
     }

@@ -21,16 +21,16 @@ use crate::structure::{Block, Bounds, Id, Visitor, walk};
 
 /// An update reduced to the blocks that can be applied.
 #[derive(Debug)]
-pub struct Founded<'a> {
+pub struct Applicable<'a> {
     pub update: Bytes,
-    pub flawed: Vec<Flawed<'a>>,
+    pub flawed: Vec<Unstorable<'a>>,
     /// The next missing clocks, one per client, that are needed to apply more of the update.
     pub missing: Vec<RequiredClock>,
 }
 
 /// Elements that may not be stored.
 #[derive(Debug)]
-pub struct Flawed<'a> {
+pub struct Unstorable<'a> {
     pub clocks: AddedClocks,
     /// The beginning of the elements' encoded content.
     pub content: &'a [u8],
@@ -39,7 +39,7 @@ pub struct Flawed<'a> {
 
 /// Reduces `update` to the blocks that can be applied. `known` is the target document's state vector. If `known` is
 /// `None`, all dependencies outside the update are assumed to be present.
-pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<'a>, UpdateError> {
+pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Applicable<'a>, UpdateError> {
     let mut outline = Outline::default();
     walk(update, Bounds::MESSAGE, &mut outline)?;
     let Outline { runs, links, deleted, has_holes, is_flawed, .. } = outline;
@@ -48,7 +48,7 @@ pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
     // A gap before the first or after the last block of a client does not split a run, so check `has_holes` too.
     if !is_flawed && !has_holes && deletes_all && reach.takes_all() {
-        return Ok(Founded { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
+        return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
     let mut copying = Copying::new(update, &reach);
     walk(update, Bounds::MESSAGE, &mut copying)?;
@@ -63,7 +63,7 @@ pub fn founded<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Founded<
     write_deletions(known_deletions.collect(), &mut bytes);
     let beyond = deleted.iter().filter(|range| range.to > reach.end(range.client));
     let missing = reach.missing(beyond.map(|range| Id { client: range.client, clock: range.to - 1 }));
-    Ok(Founded { update: bytes.into(), flawed, missing })
+    Ok(Applicable { update: bytes.into(), flawed, missing })
 }
 
 /// The clock ranges and dependencies of an update, without its content.
@@ -240,7 +240,7 @@ struct Copying<'a, 'b> {
     sections: Vec<u8>,
     count: u64,
     open: Section,
-    flawed: Vec<Flawed<'a>>,
+    flawed: Vec<Unstorable<'a>>,
 }
 
 #[derive(Default)]
@@ -282,14 +282,14 @@ impl Visitor for Copying<'_, '_> {
         let mut rest = Rest::new(self.update, block)?;
         while !rest.is_empty() {
             let clock = rest.begin().clock;
-            if let Some(sound) = rest.take_sound()? {
+            if let Some(sound) = rest.take_valid()? {
                 self.add(clock, &sound);
                 continue;
             }
             let content = rest.first();
             let LeftOut { clocks, placeholder } = rest.leave_out(usize::MAX)?;
             self.add(clock, &placeholder);
-            self.flawed.push(Flawed { clocks, content, reason: reason.clone() });
+            self.flawed.push(Unstorable { clocks, content, reason: reason.clone() });
         }
         Ok(())
     }
