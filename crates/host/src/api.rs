@@ -22,7 +22,7 @@ mod queues;
 mod rooms;
 mod sessions;
 
-mod broken_off;
+mod cancel_as_error;
 mod shed;
 
 pub use services::add_services;

@@ -23,7 +23,7 @@ impl ClusterTime {
 
     /// True if this host knows the clocks of a majority of `hosts`, counting its own. Otherwise no claim is rejected
     /// for its time, because an isolated host cannot tell whether its own clock is the wrong one.
-    pub fn may_judge(&self, hosts: usize) -> bool {
+    pub fn has_clock_majority(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }
 
@@ -89,10 +89,10 @@ mod tests {
     #[test]
     fn time_checks_require_clocks_from_a_majority_of_hosts() {
         let time = |others: &[u64]| ClusterTime::new(Arc::new(Wall(NOW)), Box::new(Heard(others.to_vec())));
-        assert!(time(&[]).may_judge(1));
-        assert!(!time(&[]).may_judge(3));
-        assert!(time(&[NOW]).may_judge(3));
-        assert!(!time(&[NOW]).may_judge(4));
+        assert!(time(&[]).has_clock_majority(1));
+        assert!(!time(&[]).has_clock_majority(3));
+        assert!(time(&[NOW]).has_clock_majority(3));
+        assert!(!time(&[NOW]).has_clock_majority(4));
     }
 
     #[test]

@@ -30,9 +30,9 @@ use conclave_types::{Clocks, DocumentPath, RoomUid};
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
-pub use change::{Changing, Prepared, prepare};
+pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
-pub use join::{Joined, JoinedUpdate, Joining, join};
+pub use join::{ClientState, JoinedUpdate, MissingUpdates, join};
 pub use lookup::open;
 pub use restore::restore;
 

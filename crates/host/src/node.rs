@@ -44,7 +44,7 @@ use crate::node::admin::Admin;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::workers::{Blocking, Workers};
-use shards::{HeardHosts, ShardKeeper};
+use shards::{ReportedHostClocks, ShardKeeper};
 
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
@@ -57,11 +57,11 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum concurrent leadership transfers during a drain. More would compete for CPU and pause each shard longer.
 const DRAIN_AT_ONCE: usize = 4;
 /// Time that connections get to close once the host stops; without a limit, an idle connection would block the stop.
-const CLOSING_PATIENCE: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of Raft groups that are stopped concurrently.
 const STOP_AT_ONCE: usize = 64;
 /// Pause between two rounds of leadership transfers during a drain.
-const DRAIN_LOOK: Duration = Duration::from_millis(20);
+const DRAIN_ROUND_PAUSE: Duration = Duration::from_millis(20);
 /// Time limit of a drain, after which the host stops anyway.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -135,7 +135,7 @@ impl Host {
         let serving = Arc::new(Serving {
             shards: RwLock::default(),
             table: cluster.table(),
-            time: ClusterTime::new(clock.clone(), Box::new(HeardHosts::new(transport.clocks(), clock.clone()))),
+            time: ClusterTime::new(clock.clone(), Box::new(ReportedHostClocks::new(transport.clocks(), clock.clone()))),
             leadership_changed: watch::channel(()).0,
             unopened: RwLock::default(),
             rebuilds: AtomicU64::new(0),
@@ -239,7 +239,7 @@ impl Host {
                 })
                 .await;
             // A shard notices the change of leader shortly after its Raft group does.
-            tokio::time::sleep(DRAIN_LOOK).await;
+            tokio::time::sleep(DRAIN_ROUND_PAUSE).await;
         }
     }
 
@@ -284,7 +284,7 @@ impl Host {
         self.tasks.spawn(async move {
             let patience = async {
                 serve.cancelled().await;
-                tokio::time::sleep(CLOSING_PATIENCE).await;
+                tokio::time::sleep(CLOSE_TIMEOUT).await;
             };
             tokio::select! {
                 served = router.serve_with_incoming_shutdown(incoming, serve.cancelled()) => {

@@ -28,7 +28,7 @@ use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId, Ti
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-use crate::events::hub::{About, Audience, Channel, Holder, Hub, Listener, ParticipantUid, Published};
+use crate::events::hub::{Audience, Channel, EventSubject, Holder, Hub, Listener, ParticipantUid, PublishedEvent};
 use crate::faults::Fault;
 use crate::fields;
 use crate::page::Page;
@@ -58,13 +58,13 @@ struct SessionLease {
 struct Rooms {
     rooms: HashMap<RoomUid, NamedRoom>,
     /// The time at which each room next has work due.
-    agenda: BTreeSet<(Timestamp, RoomUid)>,
+    deadlines: BTreeSet<(Timestamp, RoomUid)>,
 }
 
 struct NamedRoom {
     name: RoomName,
     presence: RoomPresence,
-    /// Time of this room's entry in `agenda`.
+    /// Time of this room's entry in `deadlines`.
     next: Option<Timestamp>,
 }
 
@@ -84,7 +84,7 @@ impl Presence {
     ) -> Result<v1::AttachParticipantResponse, Fault> {
         let attaching = requests::attaching(claims, session, request)?;
         let (name, lease_ms) = (attaching.name.clone(), attaching.lease_ms);
-        let fresh = fresh_uid()?;
+        let fresh = random_uid()?;
         let now = self.time.stamp();
         let attached = self.change(room, room_name, |presence| presence.attach(now, attaching, fresh));
         let attached = attached.map_err(|error| requests::fault(error, &name))?;
@@ -148,14 +148,14 @@ impl Presence {
     pub fn snapshot(&self, room: RoomUid, listener: Listener) -> Vec<v1::Participant> {
         let session = match listener {
             Listener::Session(session) => Some(session),
-            Listener::Participant(_) | Listener::Anybody => None,
+            Listener::Participant(_) | Listener::Anonymous => None,
         };
         let now = self.time.stamp();
-        let (name, told) = self.look(room, now, |room| {
-            (Some(room.name.clone()), room.presence.told(session).cloned().collect::<Vec<_>>())
+        let (name, last_published) = self.look(room, now, |room| {
+            (Some(room.name.clone()), room.presence.last_published(session).cloned().collect::<Vec<_>>())
         });
         let Some(name) = name else { return Vec::new() };
-        told.iter().map(|attached| participant(&name, attached)).collect()
+        last_published.iter().map(|attached| participant(&name, attached)).collect()
     }
 
     /// Returns the participants attached under these names, and the names that are not attached. Duplicates count once.
@@ -175,14 +175,14 @@ impl Presence {
 
     /// Keeps a participant's lease from expiring until the returned guard is dropped. Returns `None` if no participant
     /// has this uid and identity.
-    pub fn hold(&self, room: RoomUid, uid: ParticipantUid, identity: &ParticipantName) -> Option<Held> {
+    pub fn hold(&self, room: RoomUid, uid: ParticipantUid, identity: &ParticipantName) -> Option<LeaseGuard> {
         let now = self.time.stamp();
         let held = self.look(room, now, |room| {
             let attached = room.presence.by_uid(now, uid).filter(|attached| attached.identity == *identity)?;
             attached.lease.hold();
             Some(attached.lease.clone())
         });
-        held.map(|lease| Held { lease, time: self.time.clone() })
+        held.map(|lease| LeaseGuard { lease, time: self.time.clone() })
     }
 
     /// Renews a session's lease. Called for every frame, so it costs one map lookup and one monotonic clock read; shard
@@ -204,7 +204,7 @@ impl Presence {
     pub fn forget_room(&self, room: RoomUid) {
         let mut rooms = self.rooms.lock();
         if let Some(NamedRoom { next: Some(next), .. }) = rooms.rooms.remove(&room) {
-            rooms.agenda.remove(&(next, room));
+            rooms.deadlines.remove(&(next, room));
         }
         self.sessions.write().retain(|_, held| held.room != room);
     }
@@ -215,17 +215,17 @@ impl Presence {
         loop {
             let (room, name, changes) = {
                 let mut rooms = self.rooms.lock();
-                let &(at, room) = rooms.agenda.first()?;
+                let &(at, room) = rooms.deadlines.first()?;
                 if at > now {
                     return Some(at);
                 }
                 let Some(named) = rooms.rooms.get_mut(&room) else {
-                    rooms.agenda.pop_first();
+                    rooms.deadlines.pop_first();
                     continue;
                 };
                 named.presence.expire(now);
                 let (name, changes) = (named.name.clone(), named.presence.changes(now));
-                self.settle(&mut rooms, room, now);
+                self.reschedule(&mut rooms, room, now);
                 (room, name, changes)
             };
             publish(hub, room, &name, now, &changes);
@@ -237,7 +237,7 @@ impl Presence {
         let mut rooms = self.rooms.lock();
         let named = || NamedRoom { name: name.clone(), presence: RoomPresence::default(), next: None };
         let done = work(&mut rooms.rooms.entry(room).or_insert_with(named).presence);
-        self.settle_and_tell(&mut rooms, room);
+        self.reschedule_and_wake(&mut rooms, room);
         done
     }
 
@@ -245,29 +245,29 @@ impl Presence {
     fn change_known<T>(&self, room: RoomUid, work: impl FnOnce(&mut RoomPresence) -> T) -> Option<T> {
         let mut rooms = self.rooms.lock();
         let done = work(&mut rooms.rooms.get_mut(&room)?.presence);
-        self.settle_and_tell(&mut rooms, room);
+        self.reschedule_and_wake(&mut rooms, room);
         Some(done)
     }
 
     /// Reads a room's presence state, or returns the default if it has none. Expiry is left to the background task.
     fn look<T: Default>(&self, room: RoomUid, now: Timestamp, read: impl FnOnce(&NamedRoom) -> T) -> T {
         let rooms = self.rooms.lock();
-        if rooms.agenda.first().is_some_and(|(at, _)| *at <= now) {
+        if rooms.deadlines.first().is_some_and(|(at, _)| *at <= now) {
             self.due.notify_one();
         }
         rooms.rooms.get(&room).map(read).unwrap_or_default()
     }
 
-    /// Calls [`Presence::settle`], then wakes the background task if this room is due first.
-    fn settle_and_tell(&self, rooms: &mut Rooms, room: RoomUid) {
-        self.settle(rooms, room, self.time.stamp());
-        if rooms.agenda.first().is_some_and(|(_, first)| *first == room) {
+    /// Calls [`Presence::reschedule`], then wakes the background task if this room is due first.
+    fn reschedule_and_wake(&self, rooms: &mut Rooms, room: RoomUid) {
+        self.reschedule(rooms, room, self.time.stamp());
+        if rooms.deadlines.first().is_some_and(|(_, first)| *first == room) {
             self.due.notify_one();
         }
     }
 
     /// Updates the session lease map and the room's next deadline after a change to the room.
-    fn settle(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
+    fn reschedule(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
         let Some(named) = rooms.rooms.get_mut(&room) else { return };
         let (departed, arrived) = named.presence.take_moved();
         if !departed.is_empty() || !arrived.is_empty() {
@@ -280,14 +280,14 @@ impl Presence {
             }
         }
         if let Some(next) = named.next.take() {
-            rooms.agenda.remove(&(next, room));
+            rooms.deadlines.remove(&(next, room));
         }
         if named.presence.is_forgettable(now) {
             rooms.rooms.remove(&room);
             return;
         }
         named.next = named.presence.next();
-        rooms.agenda.extend(named.next.map(|next| (next, room)));
+        rooms.deadlines.extend(named.next.map(|next| (next, room)));
     }
 
     /// Removes expired participants and publishes changes until this future is dropped.
@@ -310,12 +310,12 @@ impl Presence {
 }
 
 /// Guard that keeps a participant's lease from expiring.
-pub struct Held {
+pub struct LeaseGuard {
     lease: Arc<Lease>,
     time: Arc<ShardTime>,
 }
 
-impl Drop for Held {
+impl Drop for LeaseGuard {
     fn drop(&mut self) {
         self.lease.release(self.time.stamp());
     }
@@ -323,31 +323,32 @@ impl Drop for Held {
 
 /// Publishes changes if the room has watchers. A later watcher sees them in its snapshot.
 fn publish(hub: &Hub, room: RoomUid, name: &RoomName, now: Timestamp, changes: &[Change]) {
-    if !changes.is_empty() && hub.is_heard(room, Channel::Participants) {
+    if !changes.is_empty() && hub.has_listeners(room, Channel::Participants) {
         let events = changes.iter().map(|change| Arc::new(published(name, now, change)));
         hub.publish(room, Channel::Participants, events);
     }
 }
 
-fn published(room: &RoomName, now: Timestamp, change: &Change) -> Published {
+fn published(room: &RoomName, now: Timestamp, change: &Change) -> PublishedEvent {
     let (kind, doer) = match change.kind {
         ChangeKind::Attached => (v1::participant_change::Kind::Attached, Some(&change.participant.identity)),
         ChangeKind::Updated => (v1::participant_change::Kind::Updated, Some(&change.participant.identity)),
         ChangeKind::Detached => (v1::participant_change::Kind::Detached, Some(&change.participant.identity)),
         ChangeKind::LeaseEnded => (v1::participant_change::Kind::LeaseEnded, None),
     };
-    let told = v1::ParticipantChange { kind: kind.into(), participant: Some(participant(room, &change.participant)) };
+    let last_published =
+        v1::ParticipantChange { kind: kind.into(), participant: Some(participant(room, &change.participant)) };
     let event = v1::Event {
         revision: 0,
         time: Some(timestamp(now)),
         participant: doer.map(ParticipantName::to_string).unwrap_or_default(),
-        kind: Some(Kind::ParticipantChange(told)),
+        kind: Some(Kind::ParticipantChange(last_published)),
     };
-    Published {
+    PublishedEvent {
         revision: Revision(0),
         origin: change.by,
         audience: Audience::All,
-        about: About::Participants,
+        about: EventSubject::Participants,
         ends_channel: false,
         event: EncodedEvent::of(&event),
     }
@@ -367,7 +368,7 @@ fn participant(room: &RoomName, attached: &Attached) -> v1::Participant {
 }
 
 /// Generates a 128-bit random uid, which is unique and cannot be guessed.
-fn fresh_uid() -> Result<ParticipantUid, Fault> {
+fn random_uid() -> Result<ParticipantUid, Fault> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
     Ok(ParticipantUid(bytes))

@@ -35,17 +35,17 @@ impl Secrets {
     /// Generates an id that replaces an unknown session. It keeps the old id's prefix; see [`line()`].
     pub fn next_session(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session()?;
-        next.0[..LINE_BYTES].copy_from_slice(&before.0[..LINE_BYTES]);
+        next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);
         Ok(next)
     }
 }
 
 /// Length of the session id prefix that is kept when a client's session is replaced.
-const LINE_BYTES: usize = 8;
+const PREFIX_BYTES: usize = 8;
 
 /// Returns the id prefix, in hexadecimal, that all successive sessions of one client share.
 pub fn line(session: SessionId) -> String {
-    session.0[..LINE_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
+    session.0[..PREFIX_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

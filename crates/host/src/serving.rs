@@ -79,7 +79,7 @@ impl Serving {
         let opened = secrets.open_claims(&bytes, earlier).or_else(|_| secrets.open_claims(&bytes, later));
         let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes.len());
         opened.map_err(|fault| match fault.reason {
-            ErrorReason::TokenExpired if !self.time.may_judge(hosts) => Fault::no_leader(),
+            ErrorReason::TokenExpired if !self.time.has_clock_majority(hosts) => Fault::no_leader(),
             _ => fault,
         })
     }

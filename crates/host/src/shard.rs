@@ -1,6 +1,5 @@
 //! One shard's replica on this host: its Raft group, its tables, and its leader state while it is the leader.
 
-pub mod intake;
 pub mod leader_clock;
 pub mod leadership;
 pub mod level;
@@ -9,6 +8,7 @@ pub mod proposer;
 pub mod streams;
 pub mod tables;
 pub mod time;
+pub mod write_throttle;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +30,13 @@ use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::faults::{self, Fault};
 use crate::queues::counts::QueueFigures;
-use crate::shard::intake::Intake;
-use crate::shard::leadership::{Leading, Surroundings};
+use crate::shard::leadership::{LeaderDependencies, LeaderState};
 use crate::shard::level::AgreedLevel;
 use crate::shard::machine::{MachineSignals, ShardMachine};
-use crate::shard::proposer::Unproposed;
+use crate::shard::proposer::ProposalFailure;
 use crate::shard::tables::{EngineTables, SnapshotTables};
 use crate::shard::time::{ShardTime, VoterClocks, skewed_ms};
+use crate::shard::write_throttle::WriteThrottle;
 use crate::workers::Workers;
 
 #[cfg(test)]
@@ -46,7 +46,7 @@ mod tests;
 pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Sync>;
 
 /// Factory for a task that starts each time this replica becomes leader. The task must end when leadership ends.
-pub type LeaderTask = Box<dyn Fn(Arc<Shard>, Arc<Leading>) -> BoxFuture<'static, ()> + Send + Sync>;
+pub type LeaderTask = Box<dyn Fn(Arc<Shard>, Arc<LeaderState>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 pub struct Shard {
     id: ShardId,
@@ -62,7 +62,7 @@ pub struct Shard {
 }
 
 /// Builder for a shard. It supplies the state machine that is needed to open the Raft group.
-pub struct ShardSeed {
+pub struct ShardBuilder {
     signals: Arc<MachineSignals>,
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
@@ -71,26 +71,26 @@ pub struct ShardSeed {
     leadership_changed: watch::Sender<()>,
 }
 
-impl ShardSeed {
+impl ShardBuilder {
     /// Creates the builder. `leadership_changed` is notified whenever this replica gains or loses leadership.
     pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
         let (signals, level) = (Arc::default(), AgreedLevel::default());
-        ShardSeed { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
+        ShardBuilder { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
     }
 
     /// Sets the cluster's feature level, which limits proposals to those that all hosts understand.
     pub fn with_level(self, level: AgreedLevel) -> Self {
-        ShardSeed { level, ..self }
+        ShardBuilder { level, ..self }
     }
 
     /// Sets the tasks to run whenever this replica is the leader.
     pub fn with_leader_tasks(self, tasks: impl IntoIterator<Item = LeaderTask>) -> Self {
-        ShardSeed { leader_tasks: tasks.into_iter().collect(), ..self }
+        ShardBuilder { leader_tasks: tasks.into_iter().collect(), ..self }
     }
 
     /// Sets the metrics, which all shards of a host share.
     pub fn with_instruments(self, instruments: Arc<HostInstruments>) -> Self {
-        ShardSeed { signals: Arc::new(MachineSignals { instruments, ..MachineSignals::default() }), ..self }
+        ShardBuilder { signals: Arc::new(MachineSignals { instruments, ..MachineSignals::default() }), ..self }
     }
 
     /// Creates the state machine with which to open the Raft group.
@@ -172,7 +172,7 @@ impl Shard {
 
     /// Returns the shard's queue metrics: item counts from its time as leader, and current receivers.
     pub fn queue_figures(&self) -> QueueFigures {
-        let takers = self.signals.leading.read().as_deref().map(Leading::takers);
+        let takers = self.signals.leading.read().as_deref().map(LeaderState::takers);
         // Reads one record. A read error is ignored here; requests that need the table will report it.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
@@ -181,7 +181,7 @@ impl Shard {
     }
 
     /// Returns the leader state, or an error that redirects the caller to the leader.
-    pub fn leading(&self) -> Result<Arc<Leading>, Fault> {
+    pub fn leading(&self) -> Result<Arc<LeaderState>, Fault> {
         self.signals.leading.read().clone().ok_or_else(|| self.not_leader())
     }
 
@@ -201,9 +201,9 @@ impl Shard {
         }
     }
 
-    pub fn unproposed(&self, unproposed: Unproposed) -> Fault {
+    pub fn unproposed(&self, unproposed: ProposalFailure) -> Fault {
         match unproposed {
-            Unproposed::NotLeader => self.not_leader(),
+            ProposalFailure::NotLeader => self.not_leader(),
             other => other.into(),
         }
     }
@@ -283,7 +283,7 @@ impl Shard {
 
     /// Transfers leadership away, before any entry is timestamped, if this node's wall clock is far from its peers'.
     /// Returns true on success. If the transfer fails, this node leads anyway, with its start time clamped.
-    async fn gave_away_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
+    async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
         // Ignore a read error here; `begin` logs it.
         let applied = self.applied_clock().unwrap_or_default();
         let Some(skewed_ms) = skewed_ms(applied, clock, &*voters(&self.group)) else { return false };
@@ -305,16 +305,16 @@ impl Shard {
         };
         let time = ShardTime::start(applied, clock.clone(), voters(&self.group));
         let instruments = self.signals.instruments.clone();
-        let surroundings = Surroundings {
+        let dependencies = LeaderDependencies {
             time,
             level: self.level.clone(),
             next_due: self.signals.next_due.subscribe(),
-            intake: Intake::new(self.engine.clone(), instruments.clone()),
+            write_throttle: WriteThrottle::new(self.engine.clone(), instruments.clone()),
             instruments,
         };
-        let leading = Leading::begin(self.group.clone(), term, surroundings, &self.tasks);
+        let leading = LeaderState::begin(self.group.clone(), term, dependencies, &self.tasks);
         *self.signals.leading.write() = Some(leading);
-        self.signals.tell_next_due(self.group_id(), &*self.engine);
+        self.signals.publish_next_due(self.group_id(), &*self.engine);
         self.leadership_changed.send_replace(());
         info!(shard = self.id.0, term = term.term, "leading");
     }
@@ -346,7 +346,7 @@ async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: Vot
             Leadership::Leader { term } if led.as_ref().is_some_and(|leading| leading.term == term) => {}
             Leadership::Leader { term } => {
                 shard.end();
-                if !shard.gave_away_skewed(&*clock, &voters).await {
+                if !shard.transfer_if_clock_is_skewed(&*clock, &voters).await {
                     shard.begin(term, &clock, &voters);
                     if let Ok(leading) = shard.leading() {
                         shard.leader_tasks.iter().for_each(|task| shard.spawn(task(shard.clone(), leading.clone())));

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 use tracing::error;
 
-use crate::documents::pages::LastCut;
+use crate::documents::pages::PagedJsonCache;
 use crate::faults::Fault;
 
 /// Size above which only one document is loaded at a time. A loaded document takes up to 24 times its stored size.
@@ -42,7 +42,7 @@ pub struct Workers {
     loads: Arc<Semaphore>,
     cores: u32,
     blocking: Blocking,
-    last_cut: LastCut,
+    paged_json_cache: PagedJsonCache,
 }
 
 impl Workers {
@@ -52,12 +52,18 @@ impl Workers {
             Blocking::Inline => 1,
         };
         let places = || Arc::new(Semaphore::new(cores));
-        Workers { requests: places(), loads: places(), cores: cores as u32, blocking, last_cut: LastCut::default() }
+        Workers {
+            requests: places(),
+            loads: places(),
+            cores: cores as u32,
+            blocking,
+            paged_json_cache: PagedJsonCache::default(),
+        }
     }
 
     /// Returns the cache of paged JSON, which avoids loading a document for every page.
-    pub fn last_cut(&self) -> &LastCut {
-        &self.last_cut
+    pub fn paged_json_cache(&self) -> &PagedJsonCache {
+        &self.paged_json_cache
     }
 
     /// Runs work on encoded bytes that does not load a document.

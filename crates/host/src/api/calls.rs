@@ -17,7 +17,7 @@ use crate::faults::Fault;
 use crate::fields;
 use crate::serving::Serving;
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// The public services over one host's shards.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl PublicApi {
         handler::authorize(&ctx, &R::METHOD, &target)?;
         let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
         let wake = Arc::new(Notify::new());
-        let feed = feed::open(ctx.feed_place(listener), subject, after, wake.clone()).await?;
+        let feed = feed::open(ctx.feed_context(listener), subject, after, wake.clone()).await?;
         let responses = feed::stream::pull(feed, wake, ctx.leading).map(move |element| {
             // Moves `held` into the closure, so that it is dropped with the stream.
             let _ = &held;
@@ -78,7 +78,7 @@ impl PublicApi {
 /// Proposes the operation of a unary call, and returns its outcome or refusal.
 pub async fn propose(
     shard: &Shard,
-    leading: &Leading,
+    leading: &LeaderState,
     claims: &Claims,
     request_id: &str,
     operation: Operation,

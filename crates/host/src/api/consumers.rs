@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 use super::calls::PublicApi;
 use super::context::Context;
 use super::target::Target;
-use crate::queues::consume::own_name;
+use crate::queues::consume::default_consumer_name;
 use crate::queues::consumers::ConsumerId;
 use crate::queues::{admission, stream_events};
 use crate::scope;
@@ -26,7 +26,7 @@ impl ConsumerService for PublicApi {
         let Context { shard, leading, claims, room, .. } =
             Context::locate(&self.serving, claims.into(), room_name).await?;
         scope::queue_receive(&claims, &queue)?;
-        let name = admission::consumer(&consumer, || own_name(&claims.participant, &stream))?;
+        let name = admission::consumer(&consumer, || default_consumer_name(&claims.participant, &stream))?;
         let id = ConsumerId { room, queue, participant: claims.participant.clone(), name };
         stream_events::record_disconnect(&shard, &leading, id, &stream).await?;
         Ok(Response::new(ReportDisconnectResponse {}))

@@ -6,19 +6,19 @@ use conclave_auth::Claims;
 use conclave_telemetry::trace;
 use conclave_types::{RoomName, RoomUid, Sequence, SessionId};
 
-use crate::events::feed::FeedPlace;
+use crate::events::feed::FeedContext;
 use crate::events::hub::Listener;
 use crate::faults::Fault;
 use crate::scope;
 use crate::serving::Serving;
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// A caller in a room whose shard this host leads.
 #[derive(Clone)]
 pub struct Context {
     pub shard: Arc<Shard>,
-    pub leading: Arc<Leading>,
+    pub leading: Arc<LeaderState>,
     pub claims: Arc<Claims>,
     pub room: RoomUid,
     pub room_name: RoomName,
@@ -55,8 +55,8 @@ impl Context {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
     }
 
-    pub fn feed_place(&self, listener: Listener) -> FeedPlace {
+    pub fn feed_context(&self, listener: Listener) -> FeedContext {
         let Context { shard, leading, claims, room, room_name, .. } = self.clone();
-        FeedPlace { shard, leading, claims, room, room_name, listener }
+        FeedContext { shard, leading, claims, room, room_name, listener }
     }
 }

@@ -10,7 +10,7 @@ use conclave_types::limits::MAX_AWARENESS_BYTES;
 use super::context::Context;
 use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
 use super::target::{Room, Target};
-use crate::documents::{self, Changing, Prepared, edits, versions};
+use crate::documents::{self, ChangeRequest, Prepared, edits, versions};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::scope;
@@ -76,7 +76,7 @@ async fn admit_change<R: Handler>(
     response: fn(u64) -> R::Response,
 ) -> Admission<R> {
     let author = ctx.claims.participant.clone();
-    let changing = Changing { room: ctx.room, path, create: create.unwrap_or(true), author, change };
+    let changing = ChangeRequest { room: ctx.room, path, create: create.unwrap_or(true), author, change };
     match documents::prepare(&ctx.shard, &ctx.leading, changing).await? {
         Prepared::Same(revision) => Ok(Admitted::Done(response(revision))),
         Prepared::Propose(changed) => write(changed.operation.clone(), move |_, outcome| match outcome {

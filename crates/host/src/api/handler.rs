@@ -12,7 +12,7 @@ use super::target::Target;
 use crate::events::feed::Subject;
 use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
-use crate::presence::Held;
+use crate::presence::LeaseGuard;
 use crate::scope;
 
 /// A method with one response, implemented for its request. It serves the unary call and the session frame.
@@ -66,12 +66,12 @@ pub struct Opening {
     pub after: Revision,
     pub listener: Listener,
     /// Guard that keeps a participant's lease from expiring while the stream is open.
-    pub held: Option<Held>,
+    pub held: Option<LeaseGuard>,
 }
 
 impl Opening {
     pub fn of(subject: Subject, after_revision: u64) -> Opening {
-        Opening { subject, after: Revision(after_revision), listener: Listener::Anybody, held: None }
+        Opening { subject, after: Revision(after_revision), listener: Listener::Anonymous, held: None }
     }
 }
 

@@ -11,7 +11,7 @@ use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read,
 use super::target::{Room, Target};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
-use crate::queues::consume::{ClientStream, own_name};
+use crate::queues::consume::{ClientStream, default_consumer_name};
 use crate::queues::{admission, reads, receive};
 use crate::{fields, scope};
 
@@ -116,7 +116,7 @@ impl StreamHandler for v1::ConsumeItemsRequest {
     type Target = QueueName;
 
     fn admit(self, ctx: &Context, queue: QueueName, stream: String) -> Result<Opening, Fault> {
-        let unnamed = || own_name(&ctx.claims.participant, &stream);
+        let unnamed = || default_consumer_name(&ctx.claims.participant, &stream);
         let client_stream = ClientStream { name: stream.clone(), is_resumed: false };
         let consume = admission::consume(queue, true, &self.consumer, self.window, self.lease, unnamed, client_stream)?;
         Ok(Opening::of(Subject::Deliveries(consume), 0))

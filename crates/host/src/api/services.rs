@@ -10,8 +10,8 @@ use tonic::codegen::BoxStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
-use super::broken_off::BrokenOff;
 use super::calls::PublicApi;
+use super::cancel_as_error::CancelAsError;
 use super::shed::Shed;
 use crate::serving::Serving;
 
@@ -26,7 +26,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     let api = PublicApi { serving };
     let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
-    add_public(routes, &api).add_service(Shed::new(consumers, MAX_UNARY_CALLS)).add_service(BrokenOff(sessions))
+    add_public(routes, &api).add_service(Shed::new(consumers, MAX_UNARY_CALLS)).add_service(CancelAsError(sessions))
 }
 
 macro_rules! services {

@@ -17,11 +17,11 @@
 
 mod admission;
 mod attach;
-mod life;
 mod outbound;
 mod replies;
 mod sending;
 mod subscriptions;
+mod termination;
 mod window;
 
 use std::pin::Pin;
@@ -50,10 +50,10 @@ use crate::faults::{self, Fault};
 
 use attach::Attachment;
 pub use attach::attach;
-use life::Life;
 pub use outbound::{Outbound, outbound};
-use replies::{Answer, Owing, ReadFuture, frame};
+use replies::{Answer, PendingReplies, ReadFuture, frame};
 use subscriptions::{Opened, Reserved, Subscriptions};
+use termination::Termination;
 use window::Window;
 
 /// Maximum unanswered frames per session; at this limit the stream is not read.
@@ -73,8 +73,8 @@ pub struct Session {
     ctx: Context,
     at: Attachment,
     outbound: Outbound,
-    life: Life,
-    owing: Owing,
+    termination: Termination,
+    pending_replies: PendingReplies,
     receives: FuturesUnordered<ReceiveFuture>,
     subscriptions: Subscriptions,
     /// Subscriptions that a gateway is resuming. They get no reply.
@@ -115,13 +115,13 @@ async fn reached(time: Option<Instant>) {
 
 impl Session {
     pub fn new(ctx: Context, at: Attachment, out: Outbound) -> Self {
-        let life = Life::begin(&ctx, &at);
+        let termination = Termination::begin(&ctx, &at);
         Session {
             ctx,
             at,
             outbound: out,
-            life,
-            owing: Owing::default(),
+            termination,
+            pending_replies: PendingReplies::default(),
             receives: FuturesUnordered::new(),
             subscriptions: Subscriptions::default(),
             reopening: FuturesUnordered::new(),
@@ -164,7 +164,7 @@ impl Session {
         let mut open = true;
         let wake = self.subscriptions.wake.clone();
         loop {
-            if !open && self.owing.is_empty() && self.receives.is_empty() {
+            if !open && self.pending_replies.is_empty() && self.receives.is_empty() {
                 return Ok(());
             }
             // Send one event frame, then let the other branches run.
@@ -172,14 +172,14 @@ impl Session {
             let paused_until = self.paused_until;
             let readable = open
                 && paused_until.is_none()
-                && self.owing.len() < MAX_UNANSWERED
+                && self.pending_replies.len() < MAX_UNANSWERED
                 && self.receives.len() < MAX_WAITING_RECEIVES;
             tokio::select! {
                 biased;
-                fault = self.life.over() => return Err(fault.into()),
+                fault = self.termination.over() => return Err(fault.into()),
                 // Checked even while frames are not read: no item may be leased to a disconnected client.
                 () = self.outbound.closed() => return Err(End::Client),
-                answers = self.owing.next() => match answers {
+                answers = self.pending_replies.next() => match answers {
                     Ok(answers) => self.answer(answers).await?,
                     Err(unproposed) => return Err(self.ctx.shard.unproposed(unproposed).into()),
                 },
@@ -243,9 +243,9 @@ impl Session {
                 Err(fault) => self.known(sequence, Err(fault)).await?,
             },
             Ok(Admitted::Read(read)) => {
-                let read = self.behind_events(read);
+                let read = self.read_then_wait_for_events(read);
                 self.queue_gathered().await?;
-                self.owing.read(sequence, read);
+                self.pending_replies.read(sequence, read);
             }
             Ok(Admitted::Receive(receive)) => {
                 // Queue the earlier frames first, so that the receive sees the session's own sends.
@@ -269,7 +269,7 @@ impl Session {
             Ok((reserved, subject)) => {
                 self.queue_gathered().await?;
                 let opening = self.open_feed(reserved, subject, after);
-                self.owing.opening(Box::pin(async move { (sequence, opening.await) }));
+                self.pending_replies.opening(Box::pin(async move { (sequence, opening.await) }));
                 Ok(())
             }
             Err(fault) => self.known(sequence, Err(fault)).await,
@@ -312,8 +312,13 @@ impl Session {
 
     fn open_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
         let (wake, turns) = (self.subscriptions.wake.clone(), self.subscriptions.turns.clone());
-        let opening =
-            feed::open_in_turn(self.ctx.feed_place(Listener::Session(self.at.session)), subject, after, wake, turns);
+        let opening = feed::open_with_permits(
+            self.ctx.feed_context(Listener::Session(self.at.session)),
+            subject,
+            after,
+            wake,
+            turns,
+        );
         Box::pin(async move { Opened { reserved, feed: opening.await } })
     }
 
@@ -339,7 +344,7 @@ impl Session {
     /// Queues a reply that is already known, after the frames gathered so far.
     async fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         self.queue_gathered().await?;
-        self.owing.known(sequence, result);
+        self.pending_replies.known(sequence, result);
         Ok(())
     }
 
@@ -356,7 +361,7 @@ impl Session {
         let passage = self.gathered_passages.drain(..).collect();
         match self.ctx.leading.proposer.queue(commands, passage).await {
             Ok(outcomes) => {
-                self.owing.proposed(outcomes, frames);
+                self.pending_replies.proposed(outcomes, frames);
                 Ok(())
             }
             Err(unproposed) => Err(self.ctx.shard.unproposed(unproposed).into()),
@@ -426,7 +431,7 @@ impl Session {
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
             let mut result = receive.await;
-            // A receive that returns no items is effectively a read and needs the same barrier: see `behind_events`.
+            // A receive that returns no items is effectively a read and needs the same barrier: see `read_then_wait_for_events`.
             if has_followed
                 && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await

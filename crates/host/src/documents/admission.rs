@@ -38,22 +38,22 @@ impl Documents {
         create: Option<bool>,
         author: ParticipantName,
         update: Bytes,
-    ) -> Result<(Operation, Pushing), Fault> {
+    ) -> Result<(Operation, InFlightUpdate), Fault> {
         let clocks = check(shard, &update).await?;
         let bytes = update.len() as u64;
         let admitted = self.at(room, &path);
         let stored = StoredPath { shard, room, path: &path };
-        if create.is_none() && stored.would_return(&clocks).map_err(broken)? {
+        if create.is_none() && stored.would_recreate_document(&clocks).map_err(broken)? {
             shard.read_barrier().await?;
-            if stored.would_return(&clocks).map_err(broken)? {
+            if stored.would_recreate_document(&clocks).map_err(broken)? {
                 return Err(Fault::document_gone(path.as_str()));
             }
         }
         let create = create.unwrap_or(true);
-        let mut verdict = admitted.lock().judge(&clocks, bytes, &stored).map_err(broken)?;
+        let mut verdict = admitted.lock().check_update(&clocks, bytes, &stored).map_err(broken)?;
         if verdict != Verdict::Propose {
             shard.read_barrier().await?;
-            verdict = judge_again(&admitted, &clocks, bytes, &stored).map_err(broken)?;
+            verdict = refresh_and_recheck(&admitted, &clocks, bytes, &stored).map_err(broken)?;
         }
         match verdict {
             Verdict::Propose => {}
@@ -69,12 +69,12 @@ impl Documents {
                 return Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes));
             }
         }
-        let pushing = Pushing { admitted, bytes, applied: false };
+        let pushing = InFlightUpdate { admitted, bytes, applied: false };
         Ok((Operation::PushUpdate(PushUpdate { room, path, create, author, clocks, update }), pushing))
     }
 }
 
-fn judge_again(
+fn refresh_and_recheck(
     admitted: &Mutex<Admitted>,
     clocks: &UpdateClocks,
     bytes: u64,
@@ -82,7 +82,7 @@ fn judge_again(
 ) -> Result<Verdict, TableError> {
     let mut admitted = admitted.lock();
     admitted.refresh(stored)?;
-    admitted.judge(clocks, bytes, stored)
+    admitted.check_update(clocks, bytes, stored)
 }
 
 /// Validates an update and returns its clocks.
@@ -112,7 +112,7 @@ struct StoredPath<'a> {
 
 impl StoredPath<'_> {
     /// True if the update would recreate a document that was deleted or renamed from this path.
-    fn would_return(&self, update: &UpdateClocks) -> Result<bool, TableError> {
+    fn would_recreate_document(&self, update: &UpdateClocks) -> Result<bool, TableError> {
         // Only an update whose clocks start at 0 can create a document. Most updates start later.
         if update.added.iter().any(|added| added.from > 0) || self.document()?.is_some() {
             return Ok(false);
@@ -150,20 +150,20 @@ impl Stored for StoredPath<'_> {
 /// once no update is in flight.
 #[derive(Debug)]
 #[must_use = "dropping it says that the outcome is not known"]
-pub struct Pushing {
+pub struct InFlightUpdate {
     admitted: Arc<Mutex<Admitted>>,
     bytes: u64,
     applied: bool,
 }
 
-impl Pushing {
+impl InFlightUpdate {
     /// Records the update's outcome.
     pub fn settled(mut self, outcome: &Outcome) {
         self.applied = matches!(outcome, Outcome::Pushed { .. });
     }
 }
 
-impl Drop for Pushing {
+impl Drop for InFlightUpdate {
     fn drop(&mut self) {
         let mut admitted = self.admitted.lock();
         if self.applied { admitted.applied(self.bytes) } else { admitted.failed(self.bytes) }

@@ -67,7 +67,12 @@ struct Known {
 
 impl Admitted {
     /// Decides whether to propose an update of size `bytes`.
-    pub fn judge<S: Stored>(&mut self, update: &UpdateClocks, bytes: u64, stored: &S) -> Result<Verdict, S::Error> {
+    pub fn check_update<S: Stored>(
+        &mut self,
+        update: &UpdateClocks,
+        bytes: u64,
+        stored: &S,
+    ) -> Result<Verdict, S::Error> {
         if self.known.as_ref().is_some_and(|known| known.clocks.len() > MAX_CLOCKS) {
             self.known = None;
         }
@@ -79,7 +84,7 @@ impl Admitted {
             None => bytes_of(stored)?,
         };
         let all_bytes = stored_bytes + self.in_flight_bytes + bytes;
-        if all_bytes > MAX_DOCUMENT_BYTES && !self.takes_when_full(update, all_bytes, stored)? {
+        if all_bytes > MAX_DOCUMENT_BYTES && !self.is_allowed_when_full(update, all_bytes, stored)? {
             return Ok(Verdict::TooLarge { bytes: all_bytes });
         }
         if let Some(known) = &mut self.known {
@@ -96,7 +101,7 @@ impl Admitted {
 
     /// True if a full document may accept the update, because it inserts no new content. A deleting update is stored
     /// and must fit in the deletion allowance; an update that is already known is not stored.
-    fn takes_when_full<S: Stored>(
+    fn is_allowed_when_full<S: Stored>(
         &mut self,
         update: &UpdateClocks,
         all_bytes: u64,
@@ -138,7 +143,7 @@ impl Admitted {
 
     /// Records that an in-flight update was applied.
     pub fn applied(&mut self, bytes: u64) {
-        self.landed(bytes);
+        self.remove_in_flight(bytes);
         if let Some(known) = &mut self.known {
             known.stored_bytes += bytes;
         }
@@ -146,7 +151,7 @@ impl Admitted {
 
     /// Records that an in-flight update was refused or that its outcome is unknown.
     pub fn failed(&mut self, bytes: u64) {
-        self.landed(bytes);
+        self.remove_in_flight(bytes);
         self.known = None;
     }
 
@@ -155,7 +160,7 @@ impl Admitted {
         self.known = None;
     }
 
-    fn landed(&mut self, bytes: u64) {
+    fn remove_in_flight(&mut self, bytes: u64) {
         self.in_flight -= 1;
         self.in_flight_bytes -= bytes;
     }
@@ -249,84 +254,94 @@ mod tests {
         UpdateClocks { added: vec![AddedClocks { client: YjsClient(client), from, to }], ..UpdateClocks::default() }
     }
 
-    fn judge(admitted: &mut Admitted, update: &UpdateClocks, tables: &Tables) -> Verdict {
-        let Ok(verdict) = admitted.judge(update, 10, tables);
+    fn check_update(admitted: &mut Admitted, update: &UpdateClocks, tables: &Tables) -> Verdict {
+        let Ok(verdict) = admitted.check_update(update, 10, tables);
         verdict
     }
 
     #[test]
     fn update_may_depend_on_updates_still_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 3)]), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 3, 5), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 3, 5), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
         let required = vec![RequiredClock { client: YjsClient(1), clock: 6 }];
         let other = UpdateClocks { required, ..adds(2, 0, 1) };
-        assert_eq!(judge(&mut admitted, &other, &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &other, &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Gap);
     }
 
     #[test]
     fn missing_document_admits_updates_that_start_at_clock_zero() {
         let (tables, mut admitted) = (Tables::default(), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
     }
 
     #[test]
     fn after_a_failure_all_updates_are_proposed_until_none_is_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
         admitted.failed(10);
-        assert_eq!(judge(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Propose);
         admitted.applied(10);
         admitted.failed(10);
-        assert_eq!(judge(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Gap);
         tables.apply(1, 7);
         let Ok(()) = admitted.refresh(&tables);
-        assert_eq!(judge(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 7, 8), &tables), Verdict::Propose);
     }
 
     #[test]
     fn refresh_sees_updates_committed_by_an_earlier_leader() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
         tables.apply(2, 4);
         let Ok(()) = admitted.refresh(&tables);
-        assert_eq!(judge(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose, "what is in flight still counts");
+        assert_eq!(check_update(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Propose);
+        assert_eq!(
+            check_update(&mut admitted, &adds(1, 1, 2), &tables),
+            Verdict::Propose,
+            "what is in flight still counts"
+        );
     }
 
     #[test]
     fn replacing_the_document_skips_gap_checks_until_no_update_is_in_flight() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 9, 10), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 9, 10), &tables), Verdict::Propose);
         tables.document.set(Some(DocumentNumber(2)));
         tables.apply(1, 0);
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose, "known already");
-        assert_eq!(judge(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose, "known already");
+        assert_eq!(check_update(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Gap);
         let Ok(()) = admitted.refresh(&tables);
-        assert_eq!(judge(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Propose);
         (0..3).for_each(|_| admitted.failed(10));
-        assert_eq!(judge(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Gap);
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 12, 13), &tables), Verdict::Gap);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
     }
 
     #[test]
     fn size_limit_includes_in_flight_updates_and_excludes_compacted_bytes() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         tables.bytes.set(MAX_DOCUMENT_BYTES - 20);
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
-        assert_eq!(judge(&mut admitted, &adds(1, 2, 3), &tables), Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 10 });
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
+        assert_eq!(
+            check_update(&mut admitted, &adds(1, 2, 3), &tables),
+            Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 10 }
+        );
         (0..2).for_each(|_| admitted.applied(10));
-        assert_eq!(judge(&mut admitted, &adds(1, 2, 3), &tables), Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 10 });
+        assert_eq!(
+            check_update(&mut admitted, &adds(1, 2, 3), &tables),
+            Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 10 }
+        );
         tables.apply(1, 2);
         tables.bytes.set(100);
         let Ok(()) = admitted.refresh(&tables);
-        assert_eq!(judge(&mut admitted, &adds(1, 2, 3), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 2, 3), &tables), Verdict::Propose);
     }
 
     #[test]
@@ -336,32 +351,35 @@ mod tests {
         let deletion = UpdateClocks { deletes: true, ..UpdateClocks::default() };
         let answer = UpdateClocks { deletes: true, ..adds(1, 4, 9) };
         for update in [&deletion, &answer, &adds(1, 0, 9)] {
-            assert_eq!(judge(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
+            assert_eq!(check_update(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
         }
         let insertion = UpdateClocks { deletes: true, ..adds(1, 9, 10) };
-        assert_eq!(judge(&mut admitted, &insertion, &tables), Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 });
+        assert_eq!(
+            check_update(&mut admitted, &insertion, &tables),
+            Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 }
+        );
         // The same holds while the admitted vector is unknown.
         admitted.failed(10);
         for update in [&deletion, &answer, &adds(1, 0, 9)] {
-            assert_eq!(judge(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
+            assert_eq!(check_update(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
         }
-        assert!(matches!(judge(&mut admitted, &insertion, &tables), Verdict::TooLarge { .. }));
+        assert!(matches!(check_update(&mut admitted, &insertion, &tables), Verdict::TooLarge { .. }));
 
         let mut admitted = Admitted::default();
         tables.bytes.set(MAX_DOCUMENT_BYTES + MAX_DELETION_BYTES - 10);
-        assert_eq!(judge(&mut admitted, &deletion, &tables), Verdict::Propose);
-        assert!(matches!(judge(&mut admitted, &deletion, &tables), Verdict::TooLarge { .. }));
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 9), &tables), Verdict::Propose, "it is not stored again");
+        assert_eq!(check_update(&mut admitted, &deletion, &tables), Verdict::Propose);
+        assert!(matches!(check_update(&mut admitted, &deletion, &tables), Verdict::TooLarge { .. }));
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 9), &tables), Verdict::Propose, "it is not stored again");
     }
 
     #[test]
     fn refused_updates_count_toward_the_clock_cache_limit() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
-        assert_eq!(judge(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         for client in 2..=MAX_CLOCKS as u64 + 1 {
-            assert_eq!(judge(&mut admitted, &adds(client, 5, 6), &tables), Verdict::Gap);
+            assert_eq!(check_update(&mut admitted, &adds(client, 5, 6), &tables), Verdict::Gap);
         }
-        assert_eq!(judge(&mut admitted, &adds(2, 5, 6), &tables), Verdict::Propose, "nobody can say");
+        assert_eq!(check_update(&mut admitted, &adds(2, 5, 6), &tables), Verdict::Propose, "nobody can say");
         assert!(admitted.known.is_none());
     }
 
@@ -369,9 +387,9 @@ mod tests {
     fn gap_check_is_skipped_when_a_document_has_too_many_clients() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         for client in 0..=MAX_CLOCKS as u64 {
-            assert_eq!(judge(&mut admitted, &adds(client, 0, 1), &tables), Verdict::Propose);
+            assert_eq!(check_update(&mut admitted, &adds(client, 0, 1), &tables), Verdict::Propose);
         }
-        assert_eq!(judge(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
+        assert_eq!(check_update(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
         assert!(admitted.known.is_none());
     }
 
@@ -424,10 +442,10 @@ mod tests {
             for step in steps {
                 match step {
                     Step::Push { update } => {
-                        let mut verdict = judge(&mut admitted, &update, &tables);
+                        let mut verdict = check_update(&mut admitted, &update, &tables);
                         if verdict != Verdict::Propose {
                             let Ok(()) = admitted.refresh(&tables);
-                            verdict = judge(&mut admitted, &update, &tables);
+                            verdict = check_update(&mut admitted, &update, &tables);
                         }
                         let mut later = tables.clocks.borrow().clone();
                         for update in &in_flight {

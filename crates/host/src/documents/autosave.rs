@@ -16,17 +16,17 @@ use conclave_room::{Command, Operation, Origin, Outcome, read};
 use conclave_room_wire::refusal::refused;
 use tracing::debug;
 
-use crate::documents::join::Whole;
+use crate::documents::join::DocumentReader;
 use crate::documents::marks::DocumentKey;
 use crate::faults::Fault;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{LeaderTask, Shard, broken};
 
 /// Default time from a document's first edit to its automatic version.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Minimum time between two checks, so that versions due at about the same time are saved together.
-const REST: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the leader task that saves document versions at the given interval.
 pub fn task(interval: Duration) -> LeaderTask {
@@ -34,7 +34,7 @@ pub fn task(interval: Duration) -> LeaderTask {
 }
 
 /// Saves versions until this replica stops being leader.
-async fn run(shard: Arc<Shard>, leading: Arc<Leading>, interval: Duration) {
+async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
     let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
     let saving = async {
         loop {
@@ -43,7 +43,7 @@ async fn run(shard: Arc<Shard>, leading: Arc<Leading>, interval: Duration) {
                 continue;
             };
             let left = first.plus_ms(interval_ms).since_ms(leading.time.stamp());
-            tokio::time::sleep(Duration::from_millis(left).max(REST)).await;
+            tokio::time::sleep(Duration::from_millis(left).max(MIN_INTERVAL)).await;
             for key in shard.edited().take_until(leading.time.stamp().minus_ms(interval_ms)) {
                 if let Err(reason) = save(&shard, &leading, key).await {
                     debug!(reason = %reason.message, "automatic document version was not saved");
@@ -54,15 +54,15 @@ async fn run(shard: Arc<Shard>, leading: Arc<Leading>, interval: Duration) {
     leading.ended.run_until_cancelled(saving).await;
 }
 
-async fn save(shard: &Shard, leading: &Leading, (room, document): DocumentKey) -> Result<(), Fault> {
-    let whole = Whole::of(shard, room, document);
+async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKey) -> Result<(), Fault> {
+    let whole = DocumentReader::of(shard, room, document);
     let header = whole.header()?;
     if is_saved(&whole, header.document.updates)? {
         return Ok(());
     }
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
     let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
-    match leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await {
+    match leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await {
         Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
         Ok(_) => Ok(()),
         Err(unproposed) => Err(shard.unproposed(unproposed)),
@@ -70,7 +70,7 @@ async fn save(shard: &Shard, leading: &Leading, (room, document): DocumentKey) -
 }
 
 /// True if no update was pushed since the newest version. Apply checks this too; checking here avoids a log entry.
-fn is_saved(whole: &Whole, updates: u64) -> Result<bool, Fault> {
+fn is_saved(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
     let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))
 }

@@ -23,7 +23,7 @@ use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, Ro
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::events::hub::{About, Audience, Channel, Hub, Published};
+use crate::events::hub::{Audience, Channel, EventSubject, Hub, PublishedEvent};
 use crate::shard::time::ShardTime;
 
 use sources::{Source, Sources};
@@ -49,7 +49,7 @@ struct Shown {
     path: DocumentPath,
     participant: ParticipantName,
     session: Option<SessionId>,
-    event: Arc<Published>,
+    event: Arc<PublishedEvent>,
 }
 
 impl Awareness {
@@ -58,7 +58,7 @@ impl Awareness {
     }
 
     /// Returns a document's current awareness. The result may include events that a listener also receives later.
-    pub fn snapshot(&self, room: RoomUid, document: DocumentNumber) -> Vec<Arc<Published>> {
+    pub fn snapshot(&self, room: RoomUid, document: DocumentNumber) -> Vec<Arc<PublishedEvent>> {
         let now = self.time.stamp();
         let shown = self.shown.lock();
         if shown.sources.next().is_some_and(|next| next <= now) {
@@ -163,7 +163,7 @@ impl Showing {
         for (source, Shown { path, participant, session, .. }) in self.gone.drain(..) {
             let (room, document) = source.document;
             let channel = Channel::Document(document);
-            if hub.is_heard(room, channel) {
+            if hub.has_listeners(room, channel) {
                 let event = published(now, source, &path, &participant, session, Bytes::new());
                 hub.publish(room, channel, [Arc::new(event)]);
             }
@@ -178,7 +178,7 @@ fn published(
     participant: &ParticipantName,
     session: Option<SessionId>,
     payload: Bytes,
-) -> Published {
+) -> PublishedEvent {
     let awareness = v1::DocumentAwareness { document: path.to_string(), source: source.number, payload };
     let event = v1::Event {
         revision: 0,
@@ -186,11 +186,11 @@ fn published(
         participant: participant.to_string(),
         kind: Some(Kind::DocumentAwareness(awareness)),
     };
-    Published {
+    PublishedEvent {
         revision: Revision(0),
         origin: session,
         audience: Audience::All,
-        about: About::Document(path.clone()),
+        about: EventSubject::Document(path.clone()),
         ends_channel: false,
         event: EncodedEvent::of(&event),
     }

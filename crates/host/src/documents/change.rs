@@ -18,16 +18,16 @@ use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, RoomUid, YjsClient};
 use tokio::sync::OwnedMutexGuard;
 
-use super::admission::Pushing;
-use super::join::{Whole, unreadable};
+use super::admission::InFlightUpdate;
+use super::join::{DocumentReader, unreadable};
 use super::lookup::{find, open};
 use super::paths::{ProgramClient, Writer};
 use crate::faults::Fault;
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// A requested change and the document that it applies to.
-pub struct Changing {
+pub struct ChangeRequest {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub create: bool,
@@ -37,13 +37,13 @@ pub struct Changing {
 
 /// A change that is being proposed. It blocks other changes of the document until it is dropped. If it is dropped
 /// before its outcome is known, its Yjs client id is discarded.
-pub struct Changed {
+pub struct PendingChange {
     pub operation: conclave_room::Operation,
-    pushing: Option<Pushing>,
+    pushing: Option<InFlightUpdate>,
     writer: OwnedMutexGuard<Writer>,
 }
 
-impl Changed {
+impl PendingChange {
     /// Records the change's outcome.
     pub fn settled(mut self, outcome: &Outcome) {
         let Some(pushing) = self.pushing.take() else { return };
@@ -51,7 +51,7 @@ impl Changed {
     }
 }
 
-impl Drop for Changed {
+impl Drop for PendingChange {
     fn drop(&mut self) {
         if self.pushing.is_some() {
             *self.writer = None;
@@ -61,30 +61,30 @@ impl Drop for Changed {
 
 /// Result of preparing a change.
 pub enum Prepared {
-    Propose(Box<Changed>),
+    Propose(Box<PendingChange>),
     /// The change has no effect. Contains the document's current revision.
     Same(u64),
 }
 
 /// Generates the Yjs update for a change from the document's current content.
-pub async fn prepare(shard: &Arc<Shard>, leading: &Leading, changing: Changing) -> Result<Prepared, Fault> {
-    let Changing { room, path, create, author, change } = changing;
+pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: ChangeRequest) -> Result<Prepared, Fault> {
+    let ChangeRequest { room, path, create, author, change } = changing;
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
     shard.ready_to_read(Consistency::Linearizable.into()).await?;
     if find(shard, room, &path)?.is_none() {
         open(shard, leading, room, &path, create, &author).await?;
     }
     let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let whole = Whole::of(shard, room, found.number);
+    let whole = DocumentReader::of(shard, room, found.number);
     let (bytes, client) = (whole.header()?.bytes(), client(&mut writer, found.number)?);
     let update = shard.workers().load(bytes, move || update(&whole, client, &change)).await??;
     let Some(update) = update else { return Ok(Prepared::Same(found.revision.0)) };
     // The document exists now. If it is deleted before the update is applied, the update must not recreate it.
     let (operation, pushing) = leading.documents.admit(shard, room, path, Some(false), author, update).await?;
-    Ok(Prepared::Propose(Box::new(Changed { operation, pushing: Some(pushing), writer })))
+    Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer })))
 }
 
-fn update(whole: &Whole, client: YjsClient, change: &Change) -> Result<Option<Bytes>, Fault> {
+fn update(whole: &DocumentReader, client: YjsClient, change: &Change) -> Result<Option<Bytes>, Fault> {
     let header = whole.header()?;
     let (base, updates) = whole.content(&header)?;
     let updates: Vec<_> = updates.into_iter().map(|stored| stored.update).collect();

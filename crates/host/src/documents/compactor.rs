@@ -9,7 +9,7 @@
 //! later updates recreate. A sweep finds leftover data by scanning, so an interrupted sweep is repeated when the shard
 //! starts.
 //!
-//! Limits: one document at a time per shard, one per core of the host, and each document at most once per [`REST`]. A
+//! Limits: one document at a time per shard, one per core of the host, and each document at most once per [`MIN_INTERVAL`]. A
 //! document that cannot be compacted is left unchanged, which only makes it larger to send.
 
 mod compaction;
@@ -28,20 +28,20 @@ use crate::shard::Shard;
 use compaction::{Compacted, compact};
 
 /// Minimum time between two compactions of a document, or two sweeps. Requests in between are coalesced.
-const REST: Duration = Duration::from_secs(5);
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of documents whose failed compaction is remembered.
 const MAX_FAILED: usize = 1_024;
 
 /// Compacts and sweeps until it is dropped.
 pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
-    let mut compactor = Compactor { shard, clock, resting: BTreeMap::new(), failed: HashMap::new() };
+    let mut compactor = Compactor { shard, clock, cooldowns: BTreeMap::new(), failed: HashMap::new() };
     compactor.sweep().await;
     loop {
         let work = compactor.next_work().await;
         for key in work.ripe {
             compactor.look_at(key).await;
         }
-        if work.dropped && compactor.begins(Task::Sweep) {
+        if work.dropped && compactor.try_start(Task::Sweep) {
             compactor.sweep().await;
         }
     }
@@ -56,7 +56,7 @@ enum Task {
 
 /// A task's cooldown: its end on the monotonic clock, and whether the task was requested again meanwhile.
 #[derive(Debug, Clone, Copy)]
-struct Rest {
+struct Cooldown {
     until: Duration,
     wanted: bool,
 }
@@ -64,8 +64,8 @@ struct Rest {
 struct Compactor {
     shard: Arc<Shard>,
     clock: Arc<dyn Clock>,
-    /// Cooldowns of the tasks that ran within the last [`REST`].
-    resting: BTreeMap<Task, Rest>,
+    /// Cooldowns of the tasks that ran within the last [`MIN_INTERVAL`].
+    cooldowns: BTreeMap<Task, Cooldown>,
     /// Documents whose compaction failed, with their update count at that time.
     failed: HashMap<DocumentKey, u64>,
 }
@@ -75,12 +75,12 @@ impl Compactor {
     async fn next_work(&mut self) -> Work {
         loop {
             let now = self.clock.monotonic();
-            let work = self.rested(now);
+            let work = self.expired(now);
             if !work.is_empty() {
                 return work;
             }
-            let next = self.resting.values().filter(|rest| rest.wanted).map(|rest| rest.until).min();
-            let rested = async {
+            let next = self.cooldowns.values().filter(|rest| rest.wanted).map(|rest| rest.until).min();
+            let expired = async {
                 match next {
                     Some(until) => tokio::time::sleep(until.saturating_sub(now)).await,
                     None => std::future::pending().await,
@@ -88,15 +88,15 @@ impl Compactor {
             };
             tokio::select! {
                 work = self.shard.marks().work() => return work,
-                () = rested => {}
+                () = expired => {}
             }
         }
     }
 
     /// Removes expired cooldowns and returns the tasks that were requested during them.
-    fn rested(&mut self, now: Duration) -> Work {
+    fn expired(&mut self, now: Duration) -> Work {
         let mut work = Work::default();
-        self.resting.retain(|task, rest| {
+        self.cooldowns.retain(|task, rest| {
             if rest.until > now {
                 return true;
             }
@@ -111,15 +111,15 @@ impl Compactor {
     }
 
     /// Returns true and starts a cooldown if the task may run now. Otherwise defers it to the end of its cooldown.
-    fn begins(&mut self, task: Task) -> bool {
+    fn try_start(&mut self, task: Task) -> bool {
         let now = self.clock.monotonic();
-        match self.resting.get_mut(&task) {
+        match self.cooldowns.get_mut(&task) {
             Some(rest) if rest.until > now => {
                 rest.wanted = true;
                 false
             }
             _ => {
-                self.resting.insert(task, Rest { until: now + REST, wanted: false });
+                self.cooldowns.insert(task, Cooldown { until: now + MIN_INTERVAL, wanted: false });
                 true
             }
         }
@@ -132,7 +132,7 @@ impl Compactor {
             Err(reason) => return error!(shard = self.shard.id().0, %reason, "cannot check a document's update count"),
         };
         // The data that failed to merge is still there, so retry only after the update count has doubled.
-        if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.begins(Task::Compact(key)) {
+        if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.try_start(Task::Compact(key)) {
             return;
         }
         match compact(&self.shard, key).await {

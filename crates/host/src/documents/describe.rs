@@ -8,7 +8,7 @@ use conclave_proto::v1;
 use conclave_room::{DocumentView, read};
 use conclave_types::{DocumentPath, RoomName, RoomUid};
 
-use super::join::{Whole, unreadable};
+use super::join::{DocumentReader, unreadable};
 use super::lookup::find;
 use super::pages::{Page, Part, Source, outdated};
 use super::versions;
@@ -34,7 +34,7 @@ pub async fn describe(
         return Err(Fault::field_invalid("pointer", "is no JSON Pointer: it begins with /"));
     }
     let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let (whole, version) = (Whole::of(shard, room, found.number), versions::optional(request.version));
+    let (whole, version) = (DocumentReader::of(shard, room, found.number), versions::optional(request.version));
     let header = whole.header()?;
     let source = Source {
         group: whole.group,
@@ -44,8 +44,8 @@ pub async fn describe(
         revision: part.revision().unwrap_or(header.document.revision),
         pointer: request.pointer,
     };
-    let last_cut = shard.workers().last_cut();
-    let json = match last_cut.find(&source) {
+    let paged_json_cache = shard.workers().paged_json_cache();
+    let json = match paged_json_cache.find(&source) {
         Some(json) => json,
         None => {
             let (bytes, wanted) = (whole.bytes_at(version)?, source.clone());
@@ -53,13 +53,13 @@ pub async fn describe(
         }
     };
     let page = part.cut(&json, source.revision)?;
-    last_cut.follow(source, json, &page);
+    paged_json_cache.follow(source, json, &page);
     let Page { json, next_page_token } = page;
     let (document, revision) = (Some(resource(room_name, &header.document)), header.revision.0);
     Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
 }
 
-fn json(whole: &Whole, source: &Source) -> Result<Arc<str>, Fault> {
+fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
     let content = match source.version {
         Some(_) => whole.content_at(source.version)?,
         None => whole.content_as_of(source.revision)?.ok_or_else(outdated)?,

@@ -23,7 +23,7 @@ const INLINE_BYTES: u64 = 32 << 10;
 
 /// The part of a document that a client already has.
 #[derive(Debug, Clone)]
-pub enum Joining {
+pub enum ClientState {
     /// The content described by this state vector; empty if the client has nothing.
     Vector(Clocks),
     /// Everything up to this revision of the room.
@@ -32,7 +32,7 @@ pub enum Joining {
 
 /// The updates that bring a reader up to `revision`.
 #[derive(Debug)]
-pub struct Joined {
+pub struct MissingUpdates {
     /// Updates in revision order. Merging them in any other order gives the same result.
     pub updates: Vec<JoinedUpdate>,
     /// The room's revision at the time of the read.
@@ -55,8 +55,13 @@ pub struct JoinedUpdate {
 }
 
 /// Returns the updates of a document that a reader is missing.
-pub async fn join(shard: &Arc<Shard>, room: RoomUid, document: DocumentNumber, have: Joining) -> Result<Joined, Fault> {
-    let whole = Whole::of(shard, room, document);
+pub async fn join(
+    shard: &Arc<Shard>,
+    room: RoomUid,
+    document: DocumentNumber,
+    have: ClientState,
+) -> Result<MissingUpdates, Fault> {
+    let whole = DocumentReader::of(shard, room, document);
     if whole.header()?.bytes() <= INLINE_BYTES {
         return whole.joined(&have);
     }
@@ -64,7 +69,7 @@ pub async fn join(shard: &Arc<Shard>, room: RoomUid, document: DocumentNumber, h
 }
 
 /// One document in one view of the store.
-pub struct Whole {
+pub struct DocumentReader {
     pub view: Arc<dyn EngineView>,
     pub group: GroupId,
     pub room: RoomUid,
@@ -95,9 +100,9 @@ impl Header {
     }
 }
 
-impl Whole {
-    pub fn of(shard: &Shard, room: RoomUid, document: DocumentNumber) -> Whole {
-        Whole { view: shard.snapshot(), group: shard.group_id(), room, document }
+impl DocumentReader {
+    pub fn of(shard: &Shard, room: RoomUid, document: DocumentNumber) -> DocumentReader {
+        DocumentReader { view: shard.snapshot(), group: shard.group_id(), room, document }
     }
 
     pub fn tables(&self) -> EngineTables<'_, dyn EngineView> {
@@ -135,16 +140,16 @@ impl Whole {
             .map_err(broken)
     }
 
-    fn joined(&self, have: &Joining) -> Result<Joined, Fault> {
+    fn joined(&self, have: &ClientState) -> Result<MissingUpdates, Fault> {
         let header = self.header()?;
         let updates = match have {
-            Joining::After(after) if *after >= header.kept_from() => {
+            ClientState::After(after) if *after >= header.kept_from() => {
                 self.updates(*after)?.into_iter().map(pushed).collect()
             }
-            Joining::After(_) => self.missing(&header, &Clocks::new())?,
-            Joining::Vector(vector) => self.missing(&header, vector)?,
+            ClientState::After(_) => self.missing(&header, &Clocks::new())?,
+            ClientState::Vector(vector) => self.missing(&header, vector)?,
         };
-        Ok(Joined { updates, revision: header.revision, vector: encode_state_vector(&self.clocks()?) })
+        Ok(MissingUpdates { updates, revision: header.revision, vector: encode_state_vector(&self.clocks()?) })
     }
 
     /// Returns the updates that a reader with this state vector is missing.

@@ -6,14 +6,14 @@ use conclave_room_wire::refusal::refused;
 use conclave_types::{DocumentPath, ParticipantName, RoomUid};
 
 use crate::faults::{self, Fault};
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
 /// Returns the document at a path, creating it if it is missing and `create` is set. Reports "not found" only after a
 /// read barrier, because a deposed leader may be stale.
 pub async fn open(
     shard: &Shard,
-    leading: &Leading,
+    leading: &LeaderState,
     room: RoomUid,
     path: &DocumentPath,
     create: bool,
@@ -25,7 +25,7 @@ pub async fn open(
     if create {
         let operation = Operation::CreateDocument(CreateDocument { room, path: path.clone() });
         let origin = Origin::Call { participant: participant.clone() };
-        match leading.proposer.propose_in_turn(Command { origin, operation }).await {
+        match leading.proposer.propose_when_ready(Command { origin, operation }).await {
             Ok(Outcome::DocumentReady { .. }) => {}
             Ok(Outcome::Refused(refusal)) => return Err(refused(refusal)),
             Ok(other) => return Err(faults::other_outcome("create_document", &other)),

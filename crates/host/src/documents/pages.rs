@@ -110,9 +110,9 @@ pub struct Source {
 
 /// A host's single-entry cache of the most recent JSON that still has unread pages.
 #[derive(Debug, Default)]
-pub struct LastCut(Mutex<Option<(Source, Arc<str>)>>);
+pub struct PagedJsonCache(Mutex<Option<(Source, Arc<str>)>>);
 
-impl LastCut {
+impl PagedJsonCache {
     pub fn find(&self, source: &Source) -> Option<Arc<str>> {
         self.0.lock().as_ref().filter(|(kept, _)| kept == source).map(|(_, json)| json.clone())
     }

@@ -23,30 +23,30 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, UPDATE_PART_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
 
 use super::change::client;
-use super::join::{Whole, unreadable};
+use super::join::{DocumentReader, unreadable};
 use super::lookup::find;
 use super::versions::{optional, state};
 use crate::faults::{self, Fault};
 use crate::fields;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
 /// The version or time to which a document is restored.
-enum Wanted {
+enum RestoreTarget {
     Version(Revision),
     AsOf(Timestamp),
 }
 
-impl Wanted {
-    fn of(target: Option<Target>) -> Result<Wanted, Fault> {
+impl RestoreTarget {
+    fn of(target: Option<Target>) -> Result<RestoreTarget, Fault> {
         match target {
             Some(Target::Version(version)) => {
                 let version = optional(version).ok_or_else(|| Fault::field_invalid("version", "is missing"))?;
-                Ok(Wanted::Version(version))
+                Ok(RestoreTarget::Version(version))
             }
             Some(Target::Time(time)) => {
                 let time = timestamp_of(&time).ok_or_else(|| Fault::field_invalid("time", "is no moment"))?;
-                Ok(Wanted::AsOf(time))
+                Ok(RestoreTarget::AsOf(time))
             }
             None => Err(Fault::field_invalid("target", "is missing: name a version or a time")),
         }
@@ -55,18 +55,18 @@ impl Wanted {
     /// Returns the version to restore, or `None` if the document has not changed since the requested time.
     fn find(&self, document: &DocumentView, versions: &[VersionView]) -> Result<Option<Revision>, Fault> {
         let found = match self {
-            Wanted::AsOf(time) if document.update_time <= *time => return Ok(None),
-            Wanted::AsOf(time) => versions.iter().rev().find(|version| version.change_time <= *time),
-            Wanted::Version(wanted) => versions.iter().find(|version| version.version == *wanted),
+            RestoreTarget::AsOf(time) if document.update_time <= *time => return Ok(None),
+            RestoreTarget::AsOf(time) => versions.iter().rev().find(|version| version.change_time <= *time),
+            RestoreTarget::Version(wanted) => versions.iter().find(|version| version.version == *wanted),
         };
         found.map(|found| Some(found.version)).ok_or_else(|| refused(Refusal::VersionNotFound))
     }
 }
 
 /// Context of one restore request: the caller and the document.
-struct Restoring<'a> {
+struct RestoreContext<'a> {
     shard: &'a Arc<Shard>,
-    leading: &'a Leading,
+    leading: &'a LeaderState,
     claims: &'a Claims,
     room: RoomUid,
     path: DocumentPath,
@@ -75,16 +75,16 @@ struct Restoring<'a> {
 
 pub async fn restore(
     shard: &Arc<Shard>,
-    leading: &Leading,
+    leading: &LeaderState,
     claims: &Claims,
     room: RoomUid,
     path: DocumentPath,
     request: v1::RestoreDocumentRequest,
 ) -> Result<v1::RestoreDocumentResponse, Fault> {
-    let (wanted, request_id) = (Wanted::of(request.target)?, fields::request_id(&request.request_id)?);
+    let (wanted, request_id) = (RestoreTarget::of(request.target)?, fields::request_id(&request.request_id)?);
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
     shard.ready_to_read(Consistency::Linearizable.into()).await?;
-    let restoring = Restoring { shard, leading, claims, room, path, request_id };
+    let restoring = RestoreContext { shard, leading, claims, room, path, request_id };
     if let Some(response) = restoring.done_before()? {
         return Ok(response);
     }
@@ -98,7 +98,7 @@ pub async fn restore(
     Ok(response)
 }
 
-impl Restoring<'_> {
+impl RestoreContext<'_> {
     /// Returns the stored result if this request is a retry. Checked first, because other clients may have edited
     /// since.
     fn done_before(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
@@ -108,7 +108,7 @@ impl Restoring<'_> {
         match read::push_outcome(&tables, group, request, self.room, &self.path).map_err(broken)? {
             Some(Outcome::Pushed { revision }) => {
                 let versions = match find(self.shard, self.room, &self.path)? {
-                    Some(document) => Whole::of(self.shard, self.room, document.number).versions()?,
+                    Some(document) => DocumentReader::of(self.shard, self.room, document.number).versions()?,
                     None => Vec::new(),
                 };
                 let previous = versions.iter().rev().find(|version| version.version < revision);
@@ -124,10 +124,10 @@ impl Restoring<'_> {
     async fn run(
         &self,
         document: &DocumentView,
-        wanted: &Wanted,
+        wanted: &RestoreTarget,
         client: YjsClient,
     ) -> Result<v1::RestoreDocumentResponse, Fault> {
-        let whole = Whole::of(self.shard, self.room, document.number);
+        let whole = DocumentReader::of(self.shard, self.room, document.number);
         let same = v1::RestoreDocumentResponse { revision: document.revision.0, previous_version: 0 };
         let Some(version) = wanted.find(document, &whole.versions()?)? else { return Ok(same) };
         let held = whole.header()?.bytes();
@@ -182,7 +182,7 @@ impl Restoring<'_> {
     }
 
     async fn propose(&self, operation: Operation, origin: Origin) -> Result<Outcome, Fault> {
-        match self.leading.proposer.propose_in_turn(Command { origin, operation }).await {
+        match self.leading.proposer.propose_when_ready(Command { origin, operation }).await {
             Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
             Ok(outcome) => Ok(outcome),
             Err(unproposed) => Err(self.shard.unproposed(unproposed)),
@@ -191,7 +191,7 @@ impl Restoring<'_> {
 }
 
 /// Returns the updates that restore the document to `version`, in push order; empty if the content already matches.
-fn parts(whole: &Whole, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
+fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
     let (present, past) = (whole.content_at(None)?, whole.content_at(Some(version))?);
     let update = restored(state(&present), state(&past), client).map_err(|error| match error {
         RestoreError::Subdocuments => Fault::unimplemented("restoring a document with subdocuments"),

@@ -13,7 +13,7 @@ use conclave_types::limits::{MAX_UNARY_BYTES, MAX_VERSION_LABEL_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid};
 use prost::Message;
 
-use super::join::{Whole, unreadable};
+use super::join::{DocumentReader, unreadable};
 use super::lookup::find;
 use crate::faults::Fault;
 use crate::fields;
@@ -35,7 +35,7 @@ pub fn admit_create(
         return Err(Fault::field_invalid("label", "must not have control characters"));
     }
     let bytes = match find(shard, room, &path)? {
-        Some(document) => Whole::of(shard, room, document.number).header()?.bytes(),
+        Some(document) => DocumentReader::of(shard, room, document.number).header()?.bytes(),
         // Apply decides whether the document is really missing.
         None => 0,
     };
@@ -132,12 +132,12 @@ pub fn state(content: &DocumentContent) -> State<'_> {
     State { base: content.base.as_deref(), tail: &content.updates }
 }
 
-fn whole(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<Whole, Fault> {
+fn whole(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<DocumentReader, Fault> {
     let found = find(shard, room, path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    Ok(Whole::of(shard, room, found.number))
+    Ok(DocumentReader::of(shard, room, found.number))
 }
 
-impl Whole {
+impl DocumentReader {
     /// All versions, oldest first.
     pub fn versions(&self) -> Result<Vec<VersionView>, Fault> {
         read::document_versions(&self.tables(), self.group, self.room, self.document).map_err(broken)

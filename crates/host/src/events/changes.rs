@@ -17,22 +17,22 @@ use conclave_proto::v1::event::Kind;
 use conclave_room::{Change, ChangeKind};
 use conclave_types::{DocumentPath, ParticipantName, Revision, RoomUid, Timestamp};
 
-use crate::events::hub::{About, Audience, Channel, Hub, Published};
+use crate::events::hub::{Audience, Channel, EventSubject, Hub, PublishedEvent};
 use crate::events::update::Update;
 
 /// Events to publish, by channel; `None` for a channel without listeners.
-type Grouped = HashMap<(RoomUid, Channel), Option<Vec<Arc<Published>>>>;
+type Grouped = HashMap<(RoomUid, Channel), Option<Vec<Arc<PublishedEvent>>>>;
 
 /// Publishes changes. Each room's changes must be in revision order.
 pub fn publish(hub: &Hub, changes: Vec<Change>) {
-    if changes.is_empty() || hub.is_silent() {
+    if changes.is_empty() || hub.has_no_listeners() {
         return;
     }
     let mut grouped = Grouped::new();
     for change in &changes {
         let mut heard = [Channel::Room, own_channel(&change.kind)].map(|channel| {
             let key = (change.room, channel);
-            let group = grouped.entry(key).or_insert_with(|| hub.is_heard(key.0, key.1).then(Vec::new));
+            let group = grouped.entry(key).or_insert_with(|| hub.has_listeners(key.0, key.1).then(Vec::new));
             group.is_some().then_some(key)
         });
         // A change without a dedicated channel is published only once, in the room's channel.
@@ -69,10 +69,10 @@ fn own_channel(kind: &ChangeKind) -> Channel {
 }
 
 /// Returns the event for a change, or one event per part of a large update.
-fn published(change: &Change) -> impl Iterator<Item = Arc<Published>> {
+fn published(change: &Change) -> impl Iterator<Item = Arc<PublishedEvent>> {
     let about = about(&change.kind);
     encoded(change).into_iter().map(move |event| {
-        Arc::new(Published {
+        Arc::new(PublishedEvent {
             revision: change.revision,
             origin: change.session,
             audience: Audience::All,
@@ -84,14 +84,14 @@ fn published(change: &Change) -> impl Iterator<Item = Arc<Published>> {
 }
 
 /// Returns the subject of a change, by which listeners filter events.
-pub fn about(kind: &ChangeKind) -> About {
+pub fn about(kind: &ChangeKind) -> EventSubject {
     match kind {
         ChangeKind::DocumentCreated { path, .. }
         | ChangeKind::DocumentUpdated { path, .. }
-        | ChangeKind::DocumentDeleted { path, .. } => About::Document(path.clone()),
-        ChangeKind::DocumentRenamed { from, to, .. } => About::Renamed { from: from.clone(), to: to.clone() },
-        ChangeKind::MessagePosted { .. } => About::Messages,
-        ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => About::Queues,
+        | ChangeKind::DocumentDeleted { path, .. } => EventSubject::Document(path.clone()),
+        ChangeKind::DocumentRenamed { from, to, .. } => EventSubject::Renamed { from: from.clone(), to: to.clone() },
+        ChangeKind::MessagePosted { .. } => EventSubject::Messages,
+        ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => EventSubject::Queues,
     }
 }
 

@@ -18,14 +18,14 @@ use conclave_proto::v1;
 use conclave_types::limits::MAX_RECEIVERS;
 use conclave_types::{Revision, RoomUid, SessionId};
 
-use crate::events::hub::{About, Audience, Channel, Published};
+use crate::events::hub::{Audience, Channel, EventSubject, PublishedEvent};
 use crate::faults::Fault;
 use crate::scope;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// Sends a message to the current listeners: the participants that it names, or all. The sending session is excluded.
 pub fn send(
-    leading: &Leading,
+    leading: &LeaderState,
     claims: &Claims,
     room: RoomUid,
     from: Option<SessionId>,
@@ -41,11 +41,11 @@ pub fn send(
     let time = leading.time.stamp();
     let lane = v1::Lane::Ephemeral;
     let event = EncodedEvent::message(0, time, claims.participant.as_str(), &message, lane, &to);
-    let published = Published {
+    let published = PublishedEvent {
         revision: Revision(0),
         origin: from,
         audience,
-        about: About::Ephemeral,
+        about: EventSubject::Ephemeral,
         ends_channel: false,
         event,
     };
@@ -55,7 +55,7 @@ pub fn send(
 
 /// Resolves recipient names. Returns the audience, the names that are attached, and the names that are not.
 fn audience(
-    leading: &Leading,
+    leading: &LeaderState,
     room: RoomUid,
     mut names: Vec<String>,
 ) -> Result<(Audience, Vec<String>, Vec<String>), Fault> {

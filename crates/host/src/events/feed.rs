@@ -38,9 +38,9 @@ use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
 
 pub use element::{Element, ElementBody};
-pub use place::FeedPlace;
+pub use place::FeedContext;
 pub use room::Topics;
-pub use turns::Turns;
+pub use turns::DocumentPermits;
 
 /// The kind of events that a feed delivers.
 #[derive(Debug, Clone)]
@@ -80,49 +80,49 @@ enum Kind {
 
 /// Opens a feed of the events after revision `after`. `wake` is notified whenever [`Feed::next`] may have a new
 /// element.
-pub async fn open(at: FeedPlace, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
-    open_in_turn(at, subject, after, wake, Turns::default()).await
+pub async fn open(at: FeedContext, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
+    open_with_permits(at, subject, after, wake, DocumentPermits::default()).await
 }
 
 /// Opens a feed like [`open`], sharing `turns` with the stream's other feeds to limit their memory use.
-pub async fn open_in_turn(
-    at: FeedPlace,
+pub async fn open_with_permits(
+    at: FeedContext,
     subject: Subject,
     after: Revision,
     wake: Arc<Notify>,
-    turns: Turns,
+    turns: DocumentPermits,
 ) -> Result<Feed, Fault> {
     let kind = match subject {
         Subject::Room { topics } => {
             let topics = room::Topics::of(&at.claims, &topics)?;
-            at.cursor_is_known(after).await?;
+            at.check_cursor(after).await?;
             Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
         }
         Subject::Messages => {
             scope::messaging_read(&at.claims)?;
-            at.cursor_is_known(after).await?;
+            at.check_cursor(after).await?;
             Kind::Messages(messages::MessagesFeed::open(at, after, wake))
         }
         Subject::Ephemeral => {
             scope::messaging_read(&at.claims)?;
-            at.cursor_is_known(Revision(0)).await?;
+            at.check_cursor(Revision(0)).await?;
             Kind::Ephemeral(ephemeral::EphemeralFeed::open(at, wake))
         }
         Subject::Participants => {
             scope::participants_list(&at.claims)?;
-            at.cursor_is_known(Revision(0)).await?;
+            at.check_cursor(Revision(0)).await?;
             Kind::Participants(participants::ParticipantsFeed::open(at, wake))
         }
         Subject::Document { path, vector, create } => {
             scope::document_open(&at.claims, &path)?;
-            at.cursor_is_known(after).await?;
+            at.check_cursor(after).await?;
             Kind::Document(Box::new(document::DocumentFeed::open(at, path, vector, create, after, wake, turns).await?))
         }
         Subject::Deliveries(asked) => {
             scope::queue_receive(&at.claims, &asked.queue)?;
-            at.cursor_is_known(Revision(0)).await?;
+            at.check_cursor(Revision(0)).await?;
             if !asked.create {
-                at.queue_is_there(&asked.queue)?;
+                at.check_queue_exists(&asked.queue)?;
             }
             Kind::Deliveries(Deliveries::begin(at, asked, wake))
         }

@@ -38,7 +38,7 @@ pub enum Channel {
 
 /// Subject of an event, used to filter for listeners that watch only part of a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum About {
+pub enum EventSubject {
     Document(DocumentPath),
     /// A renamed document. The event is sent to listeners that may see either path.
     Renamed {
@@ -53,13 +53,13 @@ pub enum About {
 
 /// An encoded event with its routing metadata.
 #[derive(Debug)]
-pub struct Published {
+pub struct PublishedEvent {
     /// The event's revision; zero if it is not part of the room's history.
     pub revision: Revision,
     /// The session that caused the event; that session does not receive it.
     pub origin: Option<SessionId>,
     pub audience: Audience,
-    pub about: About,
+    pub about: EventSubject,
     /// True if the event deletes its document. The document's channel then ends, also for the originating session.
     pub ends_channel: bool,
     pub event: EncodedEvent,
@@ -91,18 +91,18 @@ pub enum Listener {
     /// A server stream for a participant that was attached without a session.
     Participant(ParticipantUid),
     /// A server stream that is not tied to any participant.
-    Anybody,
+    Anonymous,
 }
 
-impl Published {
+impl PublishedEvent {
     /// True if the event is not stored, so a listener that misses it cannot recover it.
-    fn is_passing(&self) -> bool {
+    fn is_transient(&self) -> bool {
         self.revision == Revision(0)
     }
 }
 
 impl Listener {
-    fn may_see(self, event: &Published) -> bool {
+    fn may_see(self, event: &PublishedEvent) -> bool {
         if let (Some(origin), Listener::Session(session)) = (event.origin, self)
             && origin == session
         {
@@ -114,14 +114,14 @@ impl Listener {
                 holders.iter().any(|holder| holder.session == Some(session))
             }
             (Audience::Only(holders), Listener::Participant(uid)) => holders.iter().any(|holder| holder.uid == uid),
-            (Audience::Only(_), Listener::Anybody) => false,
+            (Audience::Only(_), Listener::Anonymous) => false,
         }
     }
 }
 
 #[derive(Debug, Default)]
 struct Ring {
-    events: VecDeque<Arc<Published>>,
+    events: VecDeque<Arc<PublishedEvent>>,
     bytes: usize,
     /// Position of the oldest buffered event. Positions only increase.
     first: u64,
@@ -133,7 +133,7 @@ impl Ring {
     }
 
     /// Appends an event. Calls `left` with the position and value of each evicted event.
-    fn push(&mut self, event: Arc<Published>, left: impl Fn(u64, &Published)) {
+    fn push(&mut self, event: Arc<PublishedEvent>, left: impl Fn(u64, &PublishedEvent)) {
         self.bytes += event.event.len();
         self.events.push_back(event);
         while self.events.len() > RING_EVENTS || (self.bytes > RING_BYTES && self.events.len() > 1) {
@@ -159,7 +159,7 @@ struct Member {
 }
 
 impl Member {
-    fn count_if_dropped(&self, position: u64, event: &Published) {
+    fn count_if_dropped(&self, position: u64, event: &PublishedEvent) {
         if self.position.load(Ordering::Relaxed) <= position && self.listener.may_see(event) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
@@ -186,7 +186,7 @@ pub struct Hub {
 impl Hub {
     /// Adds a listener, which receives all events published from now on. `wake` is notified of new events; one `Notify`
     /// may serve all listeners of a stream.
-    pub fn join(&self, room: RoomUid, channel: Channel, listener: Listener, wake: Arc<Notify>) -> Listening {
+    pub fn join(&self, room: RoomUid, channel: Channel, listener: Listener, wake: Arc<Notify>) -> ListenerHandle {
         let mut channels = self.channels.write();
         let state = channels.entry((room, channel)).or_default().clone();
         let mut members = state.members.write();
@@ -195,16 +195,16 @@ impl Hub {
         let member = Arc::new(member);
         members.push(member.clone());
         drop(members);
-        Listening { room, channel, channels: self.channels.clone(), state, member, over: false }
+        ListenerHandle { room, channel, channels: self.channels.clone(), state, member, over: false }
     }
 
     /// True if the channel has a listener. Events of other channels need not be encoded.
-    pub fn is_heard(&self, room: RoomUid, channel: Channel) -> bool {
+    pub fn has_listeners(&self, room: RoomUid, channel: Channel) -> bool {
         self.channels.read().contains_key(&(room, channel))
     }
 
     /// True if no channel has a listener.
-    pub fn is_silent(&self) -> bool {
+    pub fn has_no_listeners(&self) -> bool {
         self.channels.read().is_empty()
     }
 
@@ -218,11 +218,16 @@ impl Hub {
     }
 
     /// Publishes events, in order, and returns how many listeners may see the last of them.
-    pub fn publish(&self, room: RoomUid, channel: Channel, events: impl IntoIterator<Item = Arc<Published>>) -> usize {
+    pub fn publish(
+        &self,
+        room: RoomUid,
+        channel: Channel,
+        events: impl IntoIterator<Item = Arc<PublishedEvent>>,
+    ) -> usize {
         let Some(state) = self.channels.read().get(&(room, channel)).cloned() else { return 0 };
         let members = state.members.read();
-        let left = |position, event: &Published| {
-            if event.is_passing() {
+        let left = |position, event: &PublishedEvent| {
+            if event.is_transient() {
                 members.iter().for_each(|member| member.count_if_dropped(position, event));
             }
         };
@@ -248,7 +253,7 @@ fn wake(members: &[Arc<Member>]) {
     }
 }
 
-/// Result of [`Listening::take`].
+/// Result of [`ListenerHandle::take`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Taken {
     /// Events were returned, or skipped because they are not for this listener. More may be available.
@@ -264,7 +269,7 @@ pub enum Taken {
 
 /// A listener's handle to a channel. Dropping it leaves the channel.
 #[derive(Debug)]
-pub struct Listening {
+pub struct ListenerHandle {
     room: RoomUid,
     channel: Channel,
     channels: Arc<Channels>,
@@ -274,7 +279,7 @@ pub struct Listening {
     over: bool,
 }
 
-impl Listening {
+impl ListenerHandle {
     /// True if new events may be available. Takes no lock.
     pub fn is_pending(&self) -> bool {
         self.member.pending.load(Ordering::Acquire)
@@ -285,8 +290,8 @@ impl Listening {
     pub fn take(
         &mut self,
         max_bytes: usize,
-        mut wanted: impl FnMut(&Published) -> bool,
-        taken: &mut Vec<Arc<Published>>,
+        mut wanted: impl FnMut(&PublishedEvent) -> bool,
+        taken: &mut Vec<Arc<PublishedEvent>>,
     ) -> Taken {
         // Clear the flag before reading the ring, so that a concurrent publish sets it again.
         self.member.pending.store(false, Ordering::SeqCst);
@@ -299,7 +304,7 @@ impl Listening {
         let mut at = position.load(Ordering::Relaxed);
         if at < ring.first {
             let passed =
-                ring.events.iter().filter(|event| event.is_passing() && listener.may_see(event)).count() as u64;
+                ring.events.iter().filter(|event| event.is_transient() && listener.may_see(event)).count() as u64;
             position.store(ring.end(), Ordering::Relaxed);
             return Taken::Behind { dropped: dropped.swap(0, Ordering::Relaxed) + passed };
         }
@@ -329,7 +334,7 @@ impl Listening {
     }
 }
 
-impl Drop for Listening {
+impl Drop for ListenerHandle {
     fn drop(&mut self) {
         let mut channels = self.channels.write();
         let mut members = self.state.members.write();

@@ -22,18 +22,18 @@ use crate::serving::Serving;
 use crate::shard::Shard;
 
 /// Maximum number of groups whose membership is changed concurrently.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT: usize = 2;
 /// Time limit of one attempt on a group, after which other groups go first. The new member keeps catching up.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a group is retried, and the polling interval for changes that send no notification.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs until the host stops.
 pub async fn keep_members(serving: Arc<Serving>, keep: CancellationToken) {
     let mut leadership = serving.leadership_changed.subscribe();
     let mut table = serving.table.clone();
     let mut work = FuturesUnordered::new();
-    let mut turns = Turns::default();
+    let mut turns = Scheduler::default();
     loop {
         leadership.borrow_and_update();
         let due = match table.borrow_and_update().clone() {
@@ -53,7 +53,7 @@ pub async fn keep_members(serving: Arc<Serving>, keep: CancellationToken) {
             changed = leadership.changed() => if changed.is_err() { return },
             changed = table.changed() => if changed.is_err() { return },
             Some(id) = work.next() => turns.ended(id, Instant::now()),
-            () = tokio::time::sleep(AGAIN), if is_due => {}
+            () = tokio::time::sleep(RETRY_DELAY), if is_due => {}
         }
     }
 }
@@ -70,7 +70,7 @@ fn differing(serving: &Serving, table: &ClusterTable) -> BTreeMap<ShardId, Arc<S
 
 async fn attempt(serving: &Serving, shard: &Shard) {
     let shard_id = shard.id().0;
-    match reconcile(shard.group(), &serving.table, PATIENCE).await {
+    match reconcile(shard.group(), &serving.table, ATTEMPT_TIMEOUT).await {
         Reconciled::Equal { changes } => {
             serving.rebuilds.fetch_add(changes, Ordering::Relaxed);
         }
@@ -82,20 +82,20 @@ async fn attempt(serving: &Serving, shard: &Shard) {
 
 /// Schedules membership changes fairly: the group that has waited longest goes first.
 #[derive(Default)]
-struct Turns {
+struct Scheduler {
     working: BTreeSet<ShardId>,
     ended: BTreeMap<ShardId, Instant>,
 }
 
-impl Turns {
+impl Scheduler {
     /// Returns the groups to work on now. They count as in progress until `ended` is called.
     fn next(&mut self, due: impl Iterator<Item = ShardId>, now: Instant) -> Vec<ShardId> {
         let due: BTreeSet<ShardId> = due.collect();
         self.ended.retain(|id, _| due.contains(id));
-        let rests = |id: &ShardId| self.ended.get(id).is_some_and(|ended| now.duration_since(*ended) < AGAIN);
+        let rests = |id: &ShardId| self.ended.get(id).is_some_and(|ended| now.duration_since(*ended) < RETRY_DELAY);
         let mut waiting: Vec<_> = due.into_iter().filter(|id| !self.working.contains(id) && !rests(id)).collect();
         waiting.sort_by_key(|id| self.ended.get(id).copied());
-        waiting.truncate(AT_ONCE.saturating_sub(self.working.len()));
+        waiting.truncate(MAX_CONCURRENT.saturating_sub(self.working.len()));
         self.working.extend(&waiting);
         waiting
     }
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn stuck_membership_change_does_not_starve_other_groups() {
-        let mut turns = Turns::default();
+        let mut turns = Scheduler::default();
         let start = Instant::now();
         let all = || (0..4).map(ShardId);
         let at = |seconds| start + Duration::from_secs(seconds);

@@ -3,7 +3,7 @@
 //! A host is ready once it has every replica that the cluster's table lists for it, each replica has a vote and has caught
 //! up, and the store takes writes. Kubernetes counts ready hosts before it lets one be stopped.
 //!
-//! A requirement that was met within [`LATELY`] still counts as met, so neither load nor an election makes a host
+//! A requirement that was met within [`GRACE_PERIOD`] still counts as met, so neither load nor an election makes a host
 //! unready. A new process has met none.
 
 mod observer;
@@ -16,7 +16,7 @@ use conclave_types::{GroupId, ReplicaId};
 pub use observer::{Observer, add_page};
 
 /// Grace period for which a requirement still counts as met after it last held.
-const LATELY: Duration = Duration::from_secs(30);
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Most committed entries that a replica may lack and still count as caught up. Under load every follower lacks some.
 const CAUGHT_UP_WITHIN: u64 = 1_000;
 /// Maximum number of replicas listed by name in a not-ready message; the others are only counted.
@@ -57,7 +57,7 @@ pub type MetAt = BTreeMap<Requirement, Duration>;
 
 /// Reason why a requirement is not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Lack {
+enum UnreadyReason {
     Registration,
     Writes,
     Replica,
@@ -72,14 +72,14 @@ enum Lack {
 /// Returns the updated times for the next call, and a one-line reason if the host is not ready.
 pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<String>) {
     let mut met_at = MetAt::new();
-    let mut missing: BTreeMap<Lack, Vec<GroupId>> = BTreeMap::new();
+    let mut missing: BTreeMap<UnreadyReason, Vec<GroupId>> = BTreeMap::new();
     for (requirement, lack) in view.requirements() {
         let Some(lack) = lack else {
             met_at.insert(requirement, now);
             continue;
         };
         match before.get(&requirement) {
-            Some(at) if now.saturating_sub(*at) < LATELY => {
+            Some(at) if now.saturating_sub(*at) < GRACE_PERIOD => {
                 met_at.insert(requirement, *at);
             }
             _ => missing.entry(lack).or_default().extend(requirement.group()),
@@ -91,26 +91,29 @@ pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<
 
 impl HostView {
     /// Returns every requirement, with the reason if it is not met now.
-    fn requirements(&self) -> Vec<(Requirement, Option<Lack>)> {
-        let registration = self.replicas.is_none().then_some(Lack::Registration);
-        let writes = (!self.takes_writes).then_some(Lack::Writes);
+    fn requirements(&self) -> Vec<(Requirement, Option<UnreadyReason>)> {
+        let registration = self.replicas.is_none().then_some(UnreadyReason::Registration);
+        let writes = (!self.takes_writes).then_some(UnreadyReason::Writes);
         let replicas = self.replicas.iter().flatten().map(|((group, replica), view)| {
-            (Requirement::Replica(*group, *replica), view.as_ref().map_or(Some(Lack::Replica), ReplicaView::lack))
+            (
+                Requirement::Replica(*group, *replica),
+                view.as_ref().map_or(Some(UnreadyReason::Replica), ReplicaView::lack),
+            )
         });
         [(Requirement::Registration, registration), (Requirement::Writes, writes)].into_iter().chain(replicas).collect()
     }
 }
 
 impl ReplicaView {
-    fn lack(&self) -> Option<Lack> {
+    fn lack(&self) -> Option<UnreadyReason> {
         if self.has_stopped {
-            Some(Lack::Running)
+            Some(UnreadyReason::Running)
         } else if !self.has_vote {
-            Some(Lack::Vote)
+            Some(UnreadyReason::Vote)
         } else if !self.hears_majority {
-            Some(Lack::Majority)
+            Some(UnreadyReason::Majority)
         } else if self.entries_behind.is_none_or(|behind| behind > CAUGHT_UP_WITHIN) {
-            Some(Lack::Entries)
+            Some(UnreadyReason::Entries)
         } else {
             None
         }
@@ -126,16 +129,20 @@ impl Requirement {
     }
 }
 
-impl Lack {
+impl UnreadyReason {
     fn describe(self, groups: &[GroupId]) -> String {
         let state = match self {
-            Lack::Registration => return "the cluster's table does not list this host with its store yet".to_owned(),
-            Lack::Writes => return "the store takes no writes until its flushes and compactions catch up".to_owned(),
-            Lack::Replica => "not open yet",
-            Lack::Running => "stopped",
-            Lack::Vote => "without a vote yet",
-            Lack::Majority => "cut off from their leader or majority",
-            Lack::Entries => "behind",
+            UnreadyReason::Registration => {
+                return "the cluster's table does not list this host with its store yet".to_owned();
+            }
+            UnreadyReason::Writes => {
+                return "the store takes no writes until its flushes and compactions catch up".to_owned();
+            }
+            UnreadyReason::Replica => "not open yet",
+            UnreadyReason::Running => "stopped",
+            UnreadyReason::Vote => "without a vote yet",
+            UnreadyReason::Majority => "cut off from their leader or majority",
+            UnreadyReason::Entries => "behind",
         };
         let name = |group: &GroupId| match group.shard() {
             Some(shard) => format!("shard {}", shard.0),
@@ -212,11 +219,11 @@ mod tests {
             let (met_at, missing) = decide(&host(&[Some(CAUGHT_UP)]), &MetAt::new(), START);
             assert_eq!(missing, None);
             let lapsed = host(&[Some(lapse)]);
-            let (met_at, missing) = decide(&lapsed, &met_at, START + LATELY - Duration::from_secs(1));
+            let (met_at, missing) = decide(&lapsed, &met_at, START + GRACE_PERIOD - Duration::from_secs(1));
             assert_eq!(missing, None);
-            let (met_at, missing) = decide(&lapsed, &met_at, START + LATELY);
+            let (met_at, missing) = decide(&lapsed, &met_at, START + GRACE_PERIOD);
             assert!(missing.is_some(), "{lapsed:?}");
-            assert_eq!(decide(&host(&[Some(CAUGHT_UP)]), &met_at, START + LATELY).1, None, "ready again at once");
+            assert_eq!(decide(&host(&[Some(CAUGHT_UP)]), &met_at, START + GRACE_PERIOD).1, None, "ready again at once");
         }
     }
 
@@ -224,8 +231,10 @@ mod tests {
     fn long_write_stall_makes_the_host_unready() {
         let (met_at, _) = decide(&host(&[]), &MetAt::new(), START);
         let stalled = HostView { takes_writes: false, ..host(&[]) };
-        assert_eq!(decide(&stalled, &met_at, START + LATELY / 2).1, None);
-        assert!(decide(&stalled, &met_at, START + LATELY).1.is_some_and(|missing| missing.starts_with("the store")));
+        assert_eq!(decide(&stalled, &met_at, START + GRACE_PERIOD / 2).1, None);
+        assert!(
+            decide(&stalled, &met_at, START + GRACE_PERIOD).1.is_some_and(|missing| missing.starts_with("the store"))
+        );
     }
 
     #[test]

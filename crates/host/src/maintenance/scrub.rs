@@ -18,16 +18,16 @@ const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
 /// Minimum pause as a multiple of the step's duration, so that a busy host is scrubbed more slowly. At 4 MiB per second
 /// the scrub used 6% of a core.
-const PAUSES_A_STEP: u32 = 99;
+const PAUSE_FACTOR: u32 = 99;
 /// Pause between two full scrubs of the store.
-const REST: Duration = Duration::from_secs(6 * 60 * 60);
+const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// Runs until the host stops. A step in progress at that time runs to completion.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         loop {
             read_through(&engine, blocking).await;
-            sleep(REST).await;
+            sleep(SCRUB_INTERVAL).await;
         }
     })
     .await;
@@ -60,7 +60,7 @@ async fn read_through(engine: &Arc<dyn Engine>, blocking: Blocking) {
 
 /// Returns the pause after a step: at least [`PAUSE`], and long enough that reading takes at most 1% of the time.
 fn pause_after(step: Duration) -> Duration {
-    PAUSE.max(step.saturating_mul(PAUSES_A_STEP))
+    PAUSE.max(step.saturating_mul(PAUSE_FACTOR))
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ fn add_queues(figures: &mut Figures, QueueFigures { shard, tally, takers, backlo
         (&ITEMS_SENT, tally.sent),
         (&ITEMS_DELIVERED, tally.delivered),
         (&ITEMS_ACKED, tally.acked),
-        (&ITEMS_GIVEN_BACK, tally.given_back),
+        (&ITEMS_GIVEN_BACK, tally.nacked),
         (&ITEMS_REJECTED, tally.rejected),
         (&LEASES_ENDED, tally.ended.leases),
         (&ITEMS_EXPIRED, tally.ended.lives),
@@ -106,7 +106,7 @@ mod tests {
     use conclave_telemetry::instruments::HostInstruments;
 
     use super::*;
-    use crate::queues::counts::{Takers, Tally};
+    use crate::queues::counts::{ReceiverCounts, Tally};
 
     #[test]
     fn host_status_is_exported_as_metrics() {
@@ -126,8 +126,8 @@ mod tests {
         let status =
             GetHostStatusResponse { shards, engine, store: 3, rebuilds: 7, ..GetHostStatusResponse::default() };
         let ended = Endings { leases: 11, lives: 12, deaths: 13 };
-        let tally = Tally { sent: 5, delivered: 4, acked: 3, given_back: 2, rejected: 1, ended };
-        let takers = Takers { waiting: 6, full: 7, streams: 8 };
+        let tally = Tally { sent: 5, delivered: 4, acked: 3, nacked: 2, rejected: 1, ended };
+        let takers = ReceiverCounts { waiting: 6, full: 7, streams: 8 };
         let mut figures = Figures::default();
         add_status(&mut figures, &status);
         let backlog = Backlog { ready: 31, leased: 32, delayed: 33, dead: 34 };

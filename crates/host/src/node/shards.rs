@@ -21,11 +21,11 @@ use crate::node::registry;
 use crate::serving::{Serving, Unopened};
 use crate::shard::level::AgreedLevel;
 use crate::shard::time::VoterClocks;
-use crate::shard::{Shard, ShardSeed, VoterClocksOf};
+use crate::shard::{Shard, ShardBuilder, VoterClocksOf};
 use crate::workers::Workers;
 
 /// Time that a new shard's preferred leader gets to initialize the Raft group before another replica does.
-const FOUND_AFTER: Duration = Duration::from_secs(3);
+const INITIALIZE_FALLBACK_DELAY: Duration = Duration::from_secs(3);
 
 /// Delay before retrying a failed request to the metadata group to activate a new shard.
 const ACTIVATE_AGAIN: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ impl ShardKeeper {
             if shard.state == ShardState::Creating && self.founding.lock().insert(id) {
                 let members = listed_members(table, id.group());
                 let group = hosted.group().clone();
-                hosted.spawn_until_stopped(found(group, members, shard.preferred_leader == listed.replica));
+                hosted.spawn_until_stopped(initialize_group(group, members, shard.preferred_leader == listed.replica));
             }
         }
         Ok(())
@@ -128,10 +128,11 @@ impl ShardKeeper {
     }
 
     async fn open(&self, id: ShardId, replica: ReplicaId) -> Option<Arc<Shard>> {
-        let seed = ShardSeed::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
-            .with_leader_tasks(self.version_interval.map(autosave::task))
-            .with_level(AgreedLevel::of(self.serving.table.clone()))
-            .with_instruments(self.serving.instruments.clone());
+        let seed =
+            ShardBuilder::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
+                .with_leader_tasks(self.version_interval.map(autosave::task))
+                .with_level(AgreedLevel::of(self.serving.table.clone()))
+                .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {
             Ok(group) => {
                 let shard = seed.start(id, group, self.clock.clone(), self.voter_clocks());
@@ -152,16 +153,17 @@ impl ShardKeeper {
         Arc::new(move |group: &Group| {
             let voters = group.status().voters;
             let voters = voters.values().filter_map(|peer| peer.node).filter(|node| *node != own).collect();
-            Box::new(HeardClocks { voters, clocks: clocks.clone(), clock: clock.clone() }) as Box<dyn VoterClocks>
+            Box::new(ReportedVoterClocks { voters, clocks: clocks.clone(), clock: clock.clone() })
+                as Box<dyn VoterClocks>
         })
     }
 }
 
 /// Initializes a new Raft group's membership. The preferred leader does so at once, which spreads leaders from the
 /// start; other replicas do so only after a delay. All use the same members, so the order does not matter.
-async fn found(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferred: bool) {
+async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferred: bool) {
     if !preferred {
-        tokio::time::sleep(FOUND_AFTER).await;
+        tokio::time::sleep(INITIALIZE_FALLBACK_DELAY).await;
     }
     if group.is_initialized().await {
         return;
@@ -173,41 +175,41 @@ async fn found(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferre
 }
 
 /// The other voters' last reported clocks, advanced by this node's monotonic clock.
-struct HeardClocks {
+struct ReportedVoterClocks {
     voters: Vec<NodeUuid>,
     clocks: Arc<PeerClocks>,
     clock: Arc<dyn Clock>,
 }
 
-impl VoterClocks for HeardClocks {
+impl VoterClocks for ReportedVoterClocks {
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
         let heard = self.voters.iter().filter_map(|node| self.clocks.reading(*node));
-        heard.map(|reading| carried(reading, now)).collect()
+        heard.map(|reading| extrapolate(reading, now)).collect()
     }
 }
 
 /// The last reported clocks of all connected hosts, advanced by this node's monotonic clock.
-pub struct HeardHosts {
+pub struct ReportedHostClocks {
     clocks: Arc<PeerClocks>,
     clock: Arc<dyn Clock>,
 }
 
-impl HeardHosts {
+impl ReportedHostClocks {
     pub fn new(clocks: Arc<PeerClocks>, clock: Arc<dyn Clock>) -> Self {
-        HeardHosts { clocks, clock }
+        ReportedHostClocks { clocks, clock }
     }
 }
 
-impl VoterClocks for HeardHosts {
+impl VoterClocks for ReportedHostClocks {
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
-        self.clocks.readings().into_iter().map(|(_, reading)| carried(reading, now)).collect()
+        self.clocks.readings().into_iter().map(|(_, reading)| extrapolate(reading, now)).collect()
     }
 }
 
 /// Estimates a remote clock's current time from its last reading.
-fn carried(reading: ClockReading, now: Duration) -> Timestamp {
+fn extrapolate(reading: ClockReading, now: Duration) -> Timestamp {
     reading.wall.plus_ms(now.saturating_sub(reading.heard).as_millis() as u64)
 }
 

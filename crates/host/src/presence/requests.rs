@@ -12,7 +12,7 @@ use conclave_types::limits::{
 };
 use conclave_types::{ParticipantName, SessionId};
 
-use super::room::{AttachError, Attacher, Attaching};
+use super::room::{AttachError, AttachRequest, Attacher};
 use crate::events::hub::ParticipantUid;
 use crate::faults::Fault;
 
@@ -20,7 +20,7 @@ pub fn attaching(
     claims: &Claims,
     session: Option<SessionId>,
     request: v1::AttachParticipantRequest,
-) -> Result<Attaching, Fault> {
+) -> Result<AttachRequest, Fault> {
     let identity = claims.participant.clone();
     let name = name(&identity, &request.participant)?;
     let attacher = match (session, uid("uid", &request.uid)?) {
@@ -42,7 +42,15 @@ pub fn attaching(
             .filter(|lease_ms| PRESENCE_LEASE_RANGE_MS.contains(lease_ms))
             .ok_or_else(|| Fault::field_invalid("lease", "must be 5 seconds to 5 minutes"))?,
     };
-    Ok(Attaching { name, identity, attacher, role, attributes: request.attributes, lease_ms, replace: request.replace })
+    Ok(AttachRequest {
+        name,
+        identity,
+        attacher,
+        role,
+        attributes: request.attributes,
+        lease_ms,
+        replace: request.replace,
+    })
 }
 
 /// Returns the participant that `path` names, or an error if the path is in another room.

@@ -75,7 +75,7 @@ impl Attacher {
 
 /// A validated attach request.
 #[derive(Debug, Clone)]
-pub struct Attaching {
+pub struct AttachRequest {
     pub name: ParticipantName,
     pub identity: ParticipantName,
     pub attacher: Attacher,
@@ -127,9 +127,9 @@ struct Entry {
 
 /// The unpublished change of one participant name.
 #[derive(Debug)]
-struct Untold {
+struct UnpublishedChange {
     /// The participant as last published under this name.
-    told: Option<Arc<Attached>>,
+    last_published: Option<Arc<Attached>>,
     /// The reason why the last published participant left, and the session that caused it.
     left: Option<(ChangeKind, Option<SessionId>)>,
     /// The session that made the latest change.
@@ -144,7 +144,7 @@ pub struct RoomPresence {
     /// Time of each lease's next expiry check. A renewal does not change it; the check reschedules itself. Renewals are
     /// therefore free, and a lease costs one check per lease length.
     checks: BTreeSet<(Timestamp, ParticipantUid)>,
-    untold: BTreeMap<ParticipantName, Untold>,
+    unpublished: BTreeMap<ParticipantName, UnpublishedChange>,
     /// Earliest time at which the next batch may be published.
     quiet_until: Timestamp,
     /// Sessions that lost a participant, and sessions that gained one, since the last `take_moved`.
@@ -158,7 +158,7 @@ impl RoomPresence {
     pub fn attach(
         &mut self,
         now: Timestamp,
-        attaching: Attaching,
+        attaching: AttachRequest,
         fresh: ParticipantUid,
     ) -> Result<Arc<Attached>, AttachError> {
         self.expire(now);
@@ -174,13 +174,13 @@ impl RoomPresence {
         }
         let by = attaching.attacher.session();
         for leaving in own.into_iter().chain([attaching.name.clone()]) {
-            self.take_out(&leaving, ChangeKind::Detached, by);
+            self.remove_participant(&leaving, ChangeKind::Detached, by);
         }
-        Ok(self.put_in(now, attaching, fresh))
+        Ok(self.insert_participant(now, attaching, fresh))
     }
 
     /// Returns the name under which the caller is already attached, if any.
-    fn own(&self, attaching: &Attaching) -> Result<Option<ParticipantName>, AttachError> {
+    fn own(&self, attaching: &AttachRequest) -> Result<Option<ParticipantName>, AttachError> {
         let uid = match attaching.attacher {
             Attacher::Session(session) => return Ok(self.by_session.get(&session).cloned()),
             Attacher::Call(uid) => uid,
@@ -210,7 +210,7 @@ impl RoomPresence {
         if !allowed {
             return Err(NotAttached);
         }
-        self.take_out(name, ChangeKind::Detached, session);
+        self.remove_participant(name, ChangeKind::Detached, session);
         Ok(())
     }
 
@@ -218,7 +218,7 @@ impl RoomPresence {
     pub fn session_left(&mut self, now: Timestamp, session: SessionId) {
         self.expire(now);
         if let Some(name) = self.by_session.get(&session).cloned() {
-            self.take_out(&name, ChangeKind::Detached, Some(session));
+            self.remove_participant(&name, ChangeKind::Detached, Some(session));
         }
     }
 
@@ -231,7 +231,7 @@ impl RoomPresence {
             let Some(name) = self.by_uid.get(&uid).cloned() else { continue };
             let Some(entry) = self.by_name.get_mut(&name) else { continue };
             if entry.attached.lease.is_over(now) {
-                self.take_out(&name, ChangeKind::LeaseEnded, None);
+                self.remove_participant(&name, ChangeKind::LeaseEnded, None);
             } else {
                 entry.check_at = entry.attached.lease.end(now);
                 self.checks.insert((entry.check_at, uid));
@@ -241,19 +241,19 @@ impl RoomPresence {
 
     /// Returns the changes to publish now; none if the last batch is too recent.
     pub fn changes(&mut self, now: Timestamp) -> Vec<Change> {
-        if self.untold.is_empty() || now < self.quiet_until {
+        if self.unpublished.is_empty() || now < self.quiet_until {
             return Vec::new();
         }
         self.quiet_until = now.plus_ms(BATCH_INTERVAL_MS);
-        let mut changes = Vec::with_capacity(self.untold.len());
-        for (name, Untold { told, left, by }) in std::mem::take(&mut self.untold) {
+        let mut changes = Vec::with_capacity(self.unpublished.len());
+        for (name, UnpublishedChange { last_published, left, by }) in std::mem::take(&mut self.unpublished) {
             let present = self.by_name.get(&name).map(|entry| entry.attached.clone());
-            match (told, left) {
+            match (last_published, left) {
                 (Some(_), None) => {
                     changes.extend(present.map(|participant| Change { kind: ChangeKind::Updated, participant, by }));
                 }
-                (told, left) => {
-                    let left = told.zip(left);
+                (last_published, left) => {
+                    let left = last_published.zip(left);
                     changes.extend(left.map(|(participant, (kind, by))| Change { kind, participant, by }));
                     changes.extend(present.map(|participant| Change { kind: ChangeKind::Attached, participant, by }));
                 }
@@ -265,7 +265,7 @@ impl RoomPresence {
     /// Returns the next time at which [`RoomPresence::expire`] or [`RoomPresence::changes`] has work, or at which this
     /// state can be dropped.
     pub fn next(&self) -> Option<Timestamp> {
-        let telling = !self.untold.is_empty() || self.by_name.is_empty();
+        let telling = !self.unpublished.is_empty() || self.by_name.is_empty();
         let check = self.checks.first().map(|(at, _)| *at);
         telling.then_some(self.quiet_until).into_iter().chain(check).min()
     }
@@ -273,7 +273,7 @@ impl RoomPresence {
     /// True if the room is empty, all changes are published and the batch interval has passed, so this state can be
     /// dropped.
     pub fn is_forgettable(&self, now: Timestamp) -> bool {
-        self.by_name.is_empty() && self.untold.is_empty() && self.quiet_until <= now
+        self.by_name.is_empty() && self.unpublished.is_empty() && self.quiet_until <= now
     }
 
     /// Returns the unexpired participants in name order, starting after `after`.
@@ -286,16 +286,16 @@ impl RoomPresence {
 
     /// Returns the participants as last published, in name order; later batches are relative to this state. Unpublished
     /// changes by the `listener` session are included, because a session never receives its own changes.
-    pub fn told(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
-        let names: BTreeSet<_> = self.by_name.keys().chain(self.untold.keys()).collect();
+    pub fn last_published(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
+        let names: BTreeSet<_> = self.by_name.keys().chain(self.unpublished.keys()).collect();
         names.into_iter().filter_map(move |name| {
             let present = || self.by_name.get(name).map(|entry| &entry.attached);
             let is_own = |by: Option<SessionId>| by.is_some() && by == listener;
-            match self.untold.get(name) {
+            match self.unpublished.get(name) {
                 None => present(),
-                Some(untold) if is_own(untold.by) => present(),
-                Some(Untold { left: Some((_, by)), .. }) if is_own(*by) => None,
-                Some(untold) => untold.told.as_ref(),
+                Some(unpublished) if is_own(unpublished.by) => present(),
+                Some(UnpublishedChange { left: Some((_, by)), .. }) if is_own(*by) => None,
+                Some(unpublished) => unpublished.last_published.as_ref(),
             }
         })
     }
@@ -314,7 +314,7 @@ impl RoomPresence {
         (std::mem::take(&mut self.departed), std::mem::take(&mut self.arrived))
     }
 
-    fn change(&mut self, now: Timestamp, present: &Attached, attaching: Attaching) -> Arc<Attached> {
+    fn change(&mut self, now: Timestamp, present: &Attached, attaching: AttachRequest) -> Arc<Attached> {
         present.lease.set(attaching.lease_ms, now);
         let same = present.role == attaching.role && present.attributes == attaching.attributes;
         let changed = Arc::new(Attached {
@@ -324,14 +324,14 @@ impl RoomPresence {
             ..present.clone()
         });
         if !same {
-            self.begin_telling(&present.name, attaching.attacher.session());
+            self.record_pending_change(&present.name, attaching.attacher.session());
         }
         self.place(now, changed.clone());
-        self.cancel_telling(&present.name);
+        self.drop_change_if_reverted(&present.name);
         changed
     }
 
-    fn put_in(&mut self, now: Timestamp, attaching: Attaching, uid: ParticipantUid) -> Arc<Attached> {
+    fn insert_participant(&mut self, now: Timestamp, attaching: AttachRequest, uid: ParticipantUid) -> Arc<Attached> {
         let session = attaching.attacher.session();
         let attached = Arc::new(Attached {
             name: attaching.name,
@@ -344,7 +344,7 @@ impl RoomPresence {
             updated: now,
             lease: Arc::new(Lease::new(attaching.lease_ms, now)),
         });
-        self.begin_telling(&attached.name, session);
+        self.record_pending_change(&attached.name, session);
         self.by_uid.insert(uid, attached.name.clone());
         if let Some(session) = session {
             self.by_session.insert(session, attached.name.clone());
@@ -363,11 +363,11 @@ impl RoomPresence {
         self.checks.insert((check_at, uid));
     }
 
-    fn take_out(&mut self, name: &ParticipantName, kind: ChangeKind, by: Option<SessionId>) {
+    fn remove_participant(&mut self, name: &ParticipantName, kind: ChangeKind, by: Option<SessionId>) {
         if !self.by_name.contains_key(name) {
             return;
         }
-        self.begin_telling(name, by);
+        self.record_pending_change(name, by);
         let Some(Entry { attached, check_at }) = self.by_name.remove(name) else { return };
         attached.lease.finish();
         self.checks.remove(&(check_at, attached.uid));
@@ -376,31 +376,34 @@ impl RoomPresence {
             self.by_session.remove(&session);
             self.departed.push(session);
         }
-        if let Some(untold) = self.untold.get_mut(name)
-            && untold.told.as_ref().is_some_and(|told| told.uid == attached.uid)
+        if let Some(unpublished) = self.unpublished.get_mut(name)
+            && unpublished.last_published.as_ref().is_some_and(|last_published| last_published.uid == attached.uid)
         {
-            untold.left = Some((kind, by));
+            unpublished.left = Some((kind, by));
         }
-        self.cancel_telling(name);
+        self.drop_change_if_reverted(name);
     }
 
     /// Records a name's last published state. Call before its holder changes.
-    fn begin_telling(&mut self, name: &ParticipantName, by: Option<SessionId>) {
-        let told = || self.by_name.get(name).map(|entry| entry.attached.clone());
-        self.untold.entry(name.clone()).or_insert_with(|| Untold { told: told(), left: None, by }).by = by;
+    fn record_pending_change(&mut self, name: &ParticipantName, by: Option<SessionId>) {
+        let last_published = || self.by_name.get(name).map(|entry| entry.attached.clone());
+        self.unpublished
+            .entry(name.clone())
+            .or_insert_with(|| UnpublishedChange { last_published: last_published(), left: None, by })
+            .by = by;
     }
 
     /// Drops a name's pending change if its state again equals the published one. Call after its holder changed.
-    fn cancel_telling(&mut self, name: &ParticipantName) {
-        let Some(untold) = self.untold.get(name) else { return };
+    fn drop_change_if_reverted(&mut self, name: &ParticipantName) {
+        let Some(unpublished) = self.unpublished.get(name) else { return };
         let present = self.by_name.get(name).map(|entry| &entry.attached);
-        let same = match (&untold.told, present) {
+        let same = match (&unpublished.last_published, present) {
             (None, None) => true,
-            (Some(told), Some(present)) => told.looks_like(present),
+            (Some(last_published), Some(present)) => last_published.looks_like(present),
             _ => false,
         };
         if same {
-            self.untold.remove(name);
+            self.unpublished.remove(name);
         }
     }
 }

@@ -8,8 +8,8 @@ use conclave_types::{RoomNumber, Slot};
 use prost::Message;
 
 use super::*;
-use crate::events::hub::{Listener, Listening, Taken};
-use crate::shard::time::moved::{MovedClock, time};
+use crate::events::hub::{Listener, ListenerHandle, Taken};
+use crate::shard::time::moved::{ManualClock, time};
 
 const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const ADA: SessionId = SessionId([1; 16]);
@@ -33,7 +33,7 @@ fn lab() -> RoomName {
     "lab".parse().expect("a room")
 }
 
-fn presence() -> (Arc<MovedClock>, Presence) {
+fn presence() -> (Arc<ManualClock>, Presence) {
     let (clock, time) = time();
     (clock, Presence::new(time))
 }
@@ -54,11 +54,11 @@ fn shown(presence: &Presence, listener: Listener) -> Vec<String> {
     presence.snapshot(ROOM, listener).into_iter().map(|participant| participant.identity).collect()
 }
 
-fn watch(hub: &Hub, listener: Listener) -> Listening {
+fn watch(hub: &Hub, listener: Listener) -> ListenerHandle {
     hub.join(ROOM, Channel::Participants, listener, Arc::default())
 }
 
-fn told(watcher: &mut Listening) -> Vec<(Told, String)> {
+fn received_changes(watcher: &mut ListenerHandle) -> Vec<(Told, String)> {
     let mut taken = Vec::new();
     while watcher.take(1 << 20, |_| true, &mut taken) != Taken::Nothing {}
     let mut batch = conclave_proto::events::EventBatch::default();
@@ -95,11 +95,11 @@ fn presence_change_reaches_all_watchers_except_its_author() {
     let (mut own, mut other) = (watch(&hub, Listener::Session(ADA)), watch(&hub, Listener::Session(BOB)));
     attach(&presence, "ada", Some(ADA));
     presence.publish_due(&hub);
-    assert_eq!(told(&mut other), [(Told::Attached, "rooms/lab/participants/ada".into())]);
+    assert_eq!(received_changes(&mut other), [(Told::Attached, "rooms/lab/participants/ada".into())]);
     clock.pass(OVER_MS);
     presence.publish_due(&hub);
-    assert_eq!(told(&mut other), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
-    assert_eq!(told(&mut own), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
+    assert_eq!(received_changes(&mut other), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
+    assert_eq!(received_changes(&mut own), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     presence.session_left(ADA);
     clock.pass(room::BATCH_INTERVAL_MS);
     presence.publish_due(&hub);
-    assert_eq!(told(&mut other), [], "she came and left");
+    assert_eq!(received_changes(&mut other), [], "she came and left");
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["eve"]);
 }
 
@@ -131,8 +131,8 @@ fn empty_room_has_no_presence_deadline() {
     assert_eq!(first, presence.time.stamp().plus_ms(OVER_MS));
     presence.session_left(ADA);
     // At most ten batches a second.
-    let told = presence.publish_due(&hub).expect("a change to be told");
-    assert_eq!(told, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
+    let received_changes = presence.publish_due(&hub).expect("a change to be told");
+    assert_eq!(received_changes, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
     clock.pass(room::BATCH_INTERVAL_MS);
     presence.publish_due(&hub);
     clock.pass(room::BATCH_INTERVAL_MS);

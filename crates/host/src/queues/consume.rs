@@ -32,13 +32,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use crate::events::feed::element::Element;
-use crate::events::feed::place::FeedPlace;
+use crate::events::feed::place::FeedContext;
 use crate::faults::{self, Fault};
-use crate::queues::consumers::{ConsumerId, Standing};
-use crate::queues::outlook::{Outlook, Taker};
-use crate::queues::receive::{freed, propose_lease, tell_what_is_left};
+use crate::queues::availability::{Availability, LeaseCandidate};
+use crate::queues::consumers::{ConsumerId, StreamRegistration};
+use crate::queues::receive::{freed, propose_lease, update_wakeup_after_lease};
 use crate::queues::stream_events;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
 /// Maximum number of deliveries that a consumer may hold.
@@ -73,7 +73,7 @@ pub struct ClientStream {
 
 /// Returns the default name of an unnamed consumer. It contains a slash, so it cannot collide with a name chosen by a
 /// client. `stream` distinguishes a participant's consumers and stays the same across hosts.
-pub fn own_name(participant: &ParticipantName, stream: &str) -> String {
+pub fn default_consumer_name(participant: &ParticipantName, stream: &str) -> String {
     format!("{participant}/{stream}")
 }
 
@@ -88,7 +88,7 @@ pub struct Deliveries {
     superseded: CancellationToken,
     shard: Arc<Shard>,
     /// Leader state, whose `delivery_streams` counts this stream.
-    leading: Arc<Leading>,
+    leading: Arc<LeaderState>,
 }
 
 /// Number of deliveries that the consumer may hold; credit can raise it.
@@ -99,7 +99,7 @@ struct Window {
 
 impl Deliveries {
     /// Starts consuming. `wake` is notified whenever an element may be ready.
-    pub fn begin(at: FeedPlace, asked: Consume, wake: Arc<Notify>) -> Self {
+    pub fn begin(at: FeedContext, asked: Consume, wake: Arc<Notify>) -> Self {
         let (sender, elements) = mpsc::channel(ELEMENTS);
         let window = Arc::new(Window { size: AtomicU32::new(asked.window), grown: Notify::new() });
         let (shard, leading, stream) = (at.shard.clone(), at.leading.clone(), asked.stream.name.clone());
@@ -110,10 +110,10 @@ impl Deliveries {
             participant: at.claims.participant.clone(),
             name: asked.consumer.clone(),
         };
-        let standing = leading.consumers.begin(id.clone(), &stream);
-        let superseded = standing.superseded.clone();
+        let registration = leading.consumers.begin(id.clone(), &stream);
+        let superseded = registration.superseded.clone();
         let consuming =
-            Consumer { at, asked, id: id.clone(), standing, window: window.clone(), out: Out { sender, wake } };
+            Consumer { at, asked, id: id.clone(), registration, window: window.clone(), out: Out { sender, wake } };
         let task = tokio::spawn(async move { consuming.run().await }).abort_handle();
         Deliveries { elements, window, task, id, stream, superseded, shard, leading }
     }
@@ -166,10 +166,10 @@ fn superseded(consumer: &str) -> Fault {
 }
 
 struct Consumer {
-    at: FeedPlace,
+    at: FeedContext,
     asked: Consume,
     id: ConsumerId,
-    standing: Standing,
+    registration: StreamRegistration,
     window: Arc<Window>,
     out: Out,
 }
@@ -193,7 +193,7 @@ impl Consumer {
         tokio::select! {
             biased;
             // Only wake the stream: `Deliveries::next` reports the error itself.
-            () = self.standing.superseded.cancelled() => self.out.wake.notify_one(),
+            () = self.registration.superseded.cancelled() => self.out.wake.notify_one(),
             ended = self.consume() => if let Err(fault) = ended {
                 self.out.send(Err(fault)).await;
             }
@@ -201,7 +201,7 @@ impl Consumer {
     }
 
     async fn consume(&self) -> Result<(), Fault> {
-        let _alone = self.standing.alone().await;
+        let _alone = self.registration.alone().await;
         // An empty lease creates the queue if needed, so a queue that is missing later was deleted. It is also ordered
         // after any lease that this consumer's previous stream had in flight, so `send_held` sees those deliveries too.
         self.lease(0, self.taker().window, self.asked.create).await?;
@@ -215,13 +215,13 @@ impl Consumer {
         let mut place = join();
         loop {
             let taker = self.taker();
-            match taker.outlook(shard)? {
-                Outlook::Some { ready } => {
+            match taker.availability(shard)? {
+                Availability::Some { ready } => {
                     let share = share(ready, leading.waiters.waiting(self.at.room, &self.asked.queue));
                     let (deliveries, revision) = self.lease(share, taker.window, false).await?;
                     let is_empty = deliveries.is_empty();
                     let isolation_ms = deliveries.iter().map(|delivered| delivered.isolation_ms).max();
-                    tell_what_is_left(shard, &taker, &mut place)?;
+                    update_wakeup_after_lease(shard, &taker, &mut place)?;
                     drop(place);
                     if !is_empty && !self.out.send(self.element(deliveries, revision)).await {
                         return Ok(());
@@ -243,18 +243,18 @@ impl Consumer {
                         }
                     }
                 }
-                Outlook::Nothing => {
-                    taker.room_is_there(shard)?;
-                    place.left_nothing();
+                Availability::Nothing => {
+                    taker.check_room_exists(shard)?;
+                    place.mark_queue_empty();
                     tokio::select! {
                         biased;
                         () = place.woken() => {}
                         () = leading.ended.cancelled() => return Err(shard.not_leader()),
                     }
                 }
-                Outlook::OnlySuspects => {
+                Availability::OnlySuspects => {
                     let mut freed = leading.waiters.while_full(self.at.room, &self.asked.queue, &self.asked.consumer);
-                    if taker.outlook(shard)? != Outlook::OnlySuspects {
+                    if taker.availability(shard)? != Availability::OnlySuspects {
                         continue;
                     }
                     place.pass_on();
@@ -265,7 +265,7 @@ impl Consumer {
                         () = leading.ended.cancelled() => return Err(shard.not_leader()),
                     }
                 }
-                Outlook::ConsumerIsFull => {
+                Availability::ConsumerIsFull => {
                     // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
                     drop(place);
                     tokio::select! {
@@ -281,7 +281,7 @@ impl Consumer {
 
     /// Waits until the consumer holds no delivery, but not longer than `ms`.
     async fn wait_until_free(&self, ms: u64) -> Result<(), Fault> {
-        let FeedPlace { shard, leading, room, .. } = &self.at;
+        let FeedContext { shard, leading, room, .. } = &self.at;
         let Consume { queue, consumer, .. } = &self.asked;
         let until = Instant::now() + Duration::from_millis(ms);
         loop {
@@ -299,10 +299,10 @@ impl Consumer {
         }
     }
 
-    fn taker(&self) -> Taker {
+    fn taker(&self) -> LeaseCandidate {
         let Consume { queue, consumer, .. } = &self.asked;
         let window = self.window.size.load(Ordering::Relaxed);
-        Taker { room: self.at.room, queue: queue.clone(), consumer: consumer.clone(), take: false, window }
+        LeaseCandidate { room: self.at.room, queue: queue.clone(), consumer: consumer.clone(), take: false, window }
     }
 
     async fn lease(&self, max_items: u32, window: u32, create: bool) -> Result<(Vec<DeliveredItem>, Revision), Fault> {

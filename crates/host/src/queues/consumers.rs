@@ -43,9 +43,9 @@ struct Open {
 }
 
 /// Registration of a consumer's stream. Dropping it does not unblock a newer stream; dropping the guard from
-/// [`Standing::alone`] does.
+/// [`StreamRegistration::alone`] does.
 #[derive(Debug)]
-pub struct Standing {
+pub struct StreamRegistration {
     consumers: Arc<Consumers>,
     id: ConsumerId,
     number: u64,
@@ -56,19 +56,24 @@ pub struct Standing {
 
 impl Consumers {
     /// Registers a stream and ends the consumer's previous one.
-    pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Standing {
-        self.stand(&mut self.open.lock(), id, stream)
+    pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> StreamRegistration {
+        self.register(&mut self.open.lock(), id, stream)
     }
 
     /// Ends the stream of a disconnected client and returns a placeholder. A newer stream waits until the placeholder
     /// is dropped. Returns none if the consumer has a newer stream already.
-    pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<Standing> {
+    pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<StreamRegistration> {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);
-        is_newest.then(|| self.stand(&mut open, id, stream))
+        is_newest.then(|| self.register(&mut open, id, stream))
     }
 
-    fn stand(self: &Arc<Self>, open: &mut HashMap<ConsumerId, Open>, id: ConsumerId, stream: &str) -> Standing {
+    fn register(
+        self: &Arc<Self>,
+        open: &mut HashMap<ConsumerId, Open>,
+        id: ConsumerId,
+        stream: &str,
+    ) -> StreamRegistration {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let superseded = CancellationToken::new();
         let newest = |taking| Open { number, stream: stream.to_owned(), superseded: superseded.clone(), taking };
@@ -80,18 +85,18 @@ impl Consumers {
                 taking
             }
         };
-        Standing { consumers: self.clone(), id, number, taking, superseded }
+        StreamRegistration { consumers: self.clone(), id, number, taking, superseded }
     }
 }
 
-impl Standing {
+impl StreamRegistration {
     /// Waits until the previous stream has stopped leasing. This stream may lease while it holds the returned guard.
     pub async fn alone(&self) -> OwnedMutexGuard<()> {
         self.taking.clone().lock_owned().await
     }
 }
 
-impl Drop for Standing {
+impl Drop for StreamRegistration {
     fn drop(&mut self) {
         let mut open = self.consumers.open.lock();
         if open.get(&self.id).is_some_and(|newest| newest.number == self.number) {

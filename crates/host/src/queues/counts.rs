@@ -16,57 +16,57 @@ pub struct Tally {
     pub delivered: u64,
     /// Acknowledged items, including those received in at-most-once mode.
     pub acked: u64,
-    pub given_back: u64,
+    pub nacked: u64,
     pub rejected: u64,
     pub ended: Endings,
 }
 
 /// The kind of queue operation in a command, kept until its outcome can be counted.
 #[derive(Debug, Clone, Copy)]
-pub enum Deed {
+pub enum QueueAction {
     Send {
         items: usize,
     },
     Lease,
     Take,
     Ack,
-    GiveBack,
+    Nack,
     Reject,
     /// An operation that is not counted.
     Other,
 }
 
-impl Deed {
+impl QueueAction {
     /// Classifies an operation. The result applies to each of its outcomes.
     pub fn of(operation: &Operation) -> Self {
         match operation {
-            Operation::SendItems(SendItems { items, .. }) => Deed::Send { items: items.len() },
-            Operation::SendRun(_) => Deed::Send { items: 1 },
-            Operation::LeaseItems(LeaseItems { take: false, .. }) => Deed::Lease,
-            Operation::LeaseItems(LeaseItems { take: true, .. }) => Deed::Take,
-            Operation::AckDeliveries(_) => Deed::Ack,
-            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => Deed::GiveBack,
-            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => Deed::Reject,
-            _ => Deed::Other,
+            Operation::SendItems(SendItems { items, .. }) => QueueAction::Send { items: items.len() },
+            Operation::SendRun(_) => QueueAction::Send { items: 1 },
+            Operation::LeaseItems(LeaseItems { take: false, .. }) => QueueAction::Lease,
+            Operation::LeaseItems(LeaseItems { take: true, .. }) => QueueAction::Take,
+            Operation::AckDeliveries(_) => QueueAction::Ack,
+            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => QueueAction::Nack,
+            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => QueueAction::Reject,
+            _ => QueueAction::Other,
         }
     }
 }
 
 impl Tally {
     /// Adds a command's outcome to the counts.
-    pub fn count(&mut self, deed: Deed, outcome: &Outcome) {
-        match (deed, outcome) {
-            (Deed::Send { items }, Outcome::Sent { duplicates, .. }) => {
+    pub fn count(&mut self, action: QueueAction, outcome: &Outcome) {
+        match (action, outcome) {
+            (QueueAction::Send { items }, Outcome::Sent { duplicates, .. }) => {
                 self.sent += items.saturating_sub(duplicates.len()) as u64;
             }
-            (Deed::Lease, Outcome::Leased { deliveries, .. }) => self.delivered += deliveries.len() as u64,
-            (Deed::Take, Outcome::Leased { deliveries, .. }) => {
+            (QueueAction::Lease, Outcome::Leased { deliveries, .. }) => self.delivered += deliveries.len() as u64,
+            (QueueAction::Take, Outcome::Leased { deliveries, .. }) => {
                 self.delivered += deliveries.len() as u64;
                 self.acked += deliveries.len() as u64;
             }
-            (Deed::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
-            (Deed::GiveBack, Outcome::Settled { results, .. }) => self.given_back += done(results),
-            (Deed::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
+            (QueueAction::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
+            (QueueAction::Nack, Outcome::Settled { results, .. }) => self.nacked += done(results),
+            (QueueAction::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
             _ => {}
         }
     }
@@ -90,7 +90,7 @@ pub struct QueueCounts {
     sent: AtomicU64,
     delivered: AtomicU64,
     acked: AtomicU64,
-    given_back: AtomicU64,
+    nacked: AtomicU64,
     rejected: AtomicU64,
     leases_ended: AtomicU64,
     lives_ended: AtomicU64,
@@ -99,12 +99,12 @@ pub struct QueueCounts {
 
 impl QueueCounts {
     pub fn add(&self, tally: Tally) {
-        let Tally { sent, delivered, acked, given_back, rejected, ended } = tally;
+        let Tally { sent, delivered, acked, nacked, rejected, ended } = tally;
         let sums = [
             (&self.sent, sent),
             (&self.delivered, delivered),
             (&self.acked, acked),
-            (&self.given_back, given_back),
+            (&self.nacked, nacked),
             (&self.rejected, rejected),
             (&self.leases_ended, ended.leases),
             (&self.lives_ended, ended.lives),
@@ -121,7 +121,7 @@ impl QueueCounts {
             sent: of(&self.sent),
             delivered: of(&self.delivered),
             acked: of(&self.acked),
-            given_back: of(&self.given_back),
+            nacked: of(&self.nacked),
             rejected: of(&self.rejected),
             ended: Endings { leases: of(&self.leases_ended), lives: of(&self.lives_ended), deaths: of(&self.deaths) },
         }
@@ -130,7 +130,7 @@ impl QueueCounts {
 
 /// Current numbers of receivers on the leader; all zero on a follower.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Takers {
+pub struct ReceiverCounts {
     /// Receivers in the wait list of a queue.
     pub waiting: u64,
     /// Receivers that wait outside the list, because they hold their maximum number of deliveries.
@@ -144,7 +144,7 @@ pub struct Takers {
 pub struct QueueFigures {
     pub shard: u32,
     pub tally: Tally,
-    pub takers: Takers,
+    pub takers: ReceiverCounts,
     /// Item counts by state; zero unless this replica is the leader.
     pub backlog: Backlog,
 }

@@ -11,7 +11,7 @@ use conclave_types::{QueueName, RoomName, RoomUid};
 
 use crate::faults::{self, Fault};
 use crate::fields;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
 /// Bytes of items after which a page is full.
@@ -63,7 +63,7 @@ pub async fn list_queues(
 
 pub async fn get_queue_stats(
     shard: &Shard,
-    leading: &Leading,
+    leading: &LeaderState,
     room: RoomUid,
     room_name: &RoomName,
     name: &QueueName,

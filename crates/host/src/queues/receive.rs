@@ -18,12 +18,12 @@ use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use tokio::time::Instant;
 
 use crate::faults::{self, Fault};
+use crate::queues::availability::{Availability, LeaseCandidate};
 use crate::queues::consumers::ConsumerId;
-use crate::queues::outlook::{Outlook, Taker};
 use crate::queues::stream_events;
-use crate::queues::waiters::Place;
+use crate::queues::waiters::WaitListEntry;
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 pub struct Receive {
     pub room: RoomUid,
@@ -46,7 +46,7 @@ pub struct Receive {
 /// Runs a receive. Returns deliveries, an empty response after the wait, or an error.
 pub async fn receive(
     shard: &Shard,
-    leading: &Arc<Leading>,
+    leading: &Arc<LeaderState>,
     mut request: Receive,
 ) -> Result<v1::ReceiveItemsResponse, Fault> {
     let until = Instant::now() + request.wait;
@@ -58,18 +58,18 @@ pub async fn receive(
     // Join the wait list before checking the queue, so that a concurrent send wakes this receive.
     let mut place = leading.waiters.join(request.room, &request.queue);
     loop {
-        let outlook = taker.outlook(shard)?;
-        if must_ask || matches!(outlook, Outlook::Some { .. }) {
+        let availability = taker.availability(shard)?;
+        if must_ask || matches!(availability, Availability::Some { .. }) {
             let leased = lease(leading, &request).await?;
             if !leased.0.is_empty() {
-                tell_what_is_left(shard, &taker, &mut place)?;
+                update_wakeup_after_lease(shard, &taker, &mut place)?;
                 return response(leased, leading.time.stamp());
             }
             must_ask = false;
         }
         // The queue exists now, so if it is missing later it was deleted and must not be recreated.
         request.create = false;
-        if outlook == Outlook::ConsumerIsFull {
+        if availability == Availability::ConsumerIsFull {
             // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
             drop(place);
             if !freed(shard, leading, &taker, until).await? {
@@ -79,11 +79,11 @@ pub async fn receive(
             place = leading.waiters.join(request.room, &request.queue);
             continue;
         }
-        taker.room_is_there(shard)?;
-        if outlook == Outlook::OnlySuspects {
+        taker.check_room_exists(shard)?;
+        if availability == Availability::OnlySuspects {
             place.pass_on();
         } else {
-            place.left_nothing();
+            place.mark_queue_empty();
         }
         tokio::select! {
             biased;
@@ -95,13 +95,18 @@ pub async fn receive(
 }
 
 /// Waits until the consumer is below its delivery limit. Returns false if `until` passes first.
-pub async fn freed(shard: &Shard, leading: &Leading, taker: &Taker, until: Instant) -> Result<bool, Fault> {
+pub async fn freed(
+    shard: &Shard,
+    leading: &LeaderState,
+    taker: &LeaseCandidate,
+    until: Instant,
+) -> Result<bool, Fault> {
     loop {
         let mut full = leading.waiters.while_full(taker.room, &taker.queue, &taker.consumer);
-        if taker.outlook(shard)? != Outlook::ConsumerIsFull {
+        if taker.availability(shard)? != Availability::ConsumerIsFull {
             return Ok(true);
         }
-        taker.room_is_there(shard)?;
+        taker.check_room_exists(shard)?;
         tokio::select! {
             biased;
             () = full.freed() => {}
@@ -115,29 +120,35 @@ pub async fn freed(shard: &Shard, leading: &Leading, taker: &Taker, until: Insta
 /// leadership first and leases any items that became ready meanwhile.
 async fn empty(
     shard: &Shard,
-    leading: &Leading,
+    leading: &LeaderState,
     request: &Receive,
-    taker: &Taker,
-    mut place: Place<'_>,
+    taker: &LeaseCandidate,
+    mut place: WaitListEntry<'_>,
 ) -> Result<v1::ReceiveItemsResponse, Fault> {
     shard.read_barrier().await?;
-    let leased = match taker.outlook(shard)? {
-        Outlook::Some { .. } => lease(leading, request).await?,
-        Outlook::Nothing | Outlook::OnlySuspects | Outlook::ConsumerIsFull => {
+    let leased = match taker.availability(shard)? {
+        Availability::Some { .. } => lease(leading, request).await?,
+        Availability::Nothing | Availability::OnlySuspects | Availability::ConsumerIsFull => {
             (Vec::new(), shard.room_revision(request.room)?)
         }
     };
-    tell_what_is_left(shard, taker, &mut place)?;
+    update_wakeup_after_lease(shard, taker, &mut place)?;
     response(leased, leading.time.stamp())
 }
 
 /// Arranges to wake the next waiter only if items remain. A waiter woken needlessly could check the queue just after a
 /// later waiter took the newly arrived items.
-pub fn tell_what_is_left(shard: &Shard, taker: &Taker, place: &mut Place<'_>) -> Result<(), Fault> {
-    match taker.outlook(shard)? {
+pub fn update_wakeup_after_lease(
+    shard: &Shard,
+    taker: &LeaseCandidate,
+    place: &mut WaitListEntry<'_>,
+) -> Result<(), Fault> {
+    match taker.availability(shard)? {
         // Other waiters may receive these items.
-        Outlook::Some { .. } | Outlook::OnlySuspects | Outlook::ConsumerIsFull => place.left_some(),
-        Outlook::Nothing => place.left_nothing(),
+        Availability::Some { .. } | Availability::OnlySuspects | Availability::ConsumerIsFull => {
+            place.mark_items_remain()
+        }
+        Availability::Nothing => place.mark_queue_empty(),
     }
     Ok(())
 }
@@ -152,8 +163,8 @@ impl Receive {
         }
     }
 
-    fn taker(&self) -> Taker {
-        Taker {
+    fn taker(&self) -> LeaseCandidate {
+        LeaseCandidate {
             room: self.room,
             queue: self.queue.clone(),
             consumer: self.consumer.clone(),
@@ -163,7 +174,7 @@ impl Receive {
     }
 }
 
-async fn lease(leading: &Leading, request: &Receive) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
+async fn lease(leading: &LeaderState, request: &Receive) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
     let operation = Operation::LeaseItems(LeaseItems {
         room: request.room,
         queue: request.queue.clone(),
@@ -181,12 +192,12 @@ async fn lease(leading: &Leading, request: &Receive) -> Result<(Vec<DeliveredIte
 
 /// Proposes a lease and returns its deliveries.
 pub async fn propose_lease(
-    leading: &Leading,
+    leading: &LeaderState,
     participant: ParticipantName,
     operation: Operation,
 ) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
     let origin = Origin::Call { participant };
-    match leading.proposer.propose_in_turn(Command { origin, operation }).await? {
+    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
         Outcome::Leased { deliveries, revision } => {
             if !deliveries.is_empty() {
                 reached(Point::LeaseCommitted);

@@ -16,14 +16,19 @@ use conclave_types::FeatureLevel;
 
 use crate::faults::{self, Fault};
 use crate::queues::consumers::ConsumerId;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
 /// Lowest feature level at which all hosts can apply stream events.
 const LEVEL: FeatureLevel = FeatureLevel(2);
 
 /// Records that a client started or resumed a stream. Returns after all deliveries of a crashed client have failed.
-pub async fn record_start(shard: &Shard, leading: &Leading, id: &ConsumerId, is_resumed: bool) -> Result<(), Fault> {
+pub async fn record_start(
+    shard: &Shard,
+    leading: &LeaderState,
+    id: &ConsumerId,
+    is_resumed: bool,
+) -> Result<(), Fault> {
     let event = if is_resumed { StreamEvent::Resumed } else { StreamEvent::Started };
     while shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         let has_more = record(leading, id, event).await?;
@@ -35,7 +40,12 @@ pub async fn record_start(shard: &Shard, leading: &Leading, id: &ConsumerId, is_
 }
 
 /// Records that the client of a stream disconnected. Does nothing if the consumer has a newer stream.
-pub async fn record_disconnect(shard: &Shard, leading: &Leading, id: ConsumerId, stream: &str) -> Result<(), Fault> {
+pub async fn record_disconnect(
+    shard: &Shard,
+    leading: &LeaderState,
+    id: ConsumerId,
+    stream: &str,
+) -> Result<(), Fault> {
     if shard.feature_level() < LEVEL {
         return Ok(());
     }
@@ -47,7 +57,7 @@ pub async fn record_disconnect(shard: &Shard, leading: &Leading, id: ConsumerId,
 }
 
 /// Records that a consumer without a stream restarted.
-pub async fn record_restart(shard: &Shard, leading: &Leading, id: &ConsumerId) -> Result<(), Fault> {
+pub async fn record_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerId) -> Result<(), Fault> {
     if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         record(leading, id, StreamEvent::Disconnected).await?;
     }
@@ -60,11 +70,11 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
 }
 
 /// Returns whether the event must be recorded again, because one command cannot end all leases.
-async fn record(leading: &Leading, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
+async fn record(leading: &LeaderState, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };
     let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
-    match leading.proposer.propose_in_turn(Command { origin, operation }).await? {
+    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::other_outcome("consume", &other)),

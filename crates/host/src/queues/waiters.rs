@@ -41,15 +41,15 @@ type ConsumerId = (RoomUid, QueueName, String);
 
 impl Waiters {
     /// Adds a waiter to the end of a queue's wait list.
-    pub fn join(&self, room: RoomUid, queue: &QueueName) -> Place<'_> {
+    pub fn join(&self, room: RoomUid, queue: &QueueName) -> WaitListEntry<'_> {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
-        let (woken, is_alone) = self.stand(room, queue, ticket);
+        let (woken, is_alone) = self.register(room, queue, ticket);
         self.counts.places.fetch_add(1, Ordering::Relaxed);
-        Place { waiters: self, room, queue: queue.clone(), ticket, woken, is_alone, holds_wake: true }
+        WaitListEntry { waiters: self, room, queue: queue.clone(), ticket, woken, is_alone, holds_wake: true }
     }
 
     /// Inserts a ticket into the wait list. Returns its wake-up channel, and whether the list was empty.
-    fn stand(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<()>, bool) {
+    fn register(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<()>, bool) {
         let (wake, woken) = oneshot::channel();
         let mut queues = self.queues.lock();
         let waiting = queues.entry((room, queue.clone())).or_default();
@@ -182,7 +182,7 @@ impl Drop for WhileFull<'_> {
 
 /// A waiter's entry in a wait list. Dropping it leaves the list and passes on an unused wake-up.
 #[derive(Debug)]
-pub struct Place<'a> {
+pub struct WaitListEntry<'a> {
     waiters: &'a Waiters,
     room: RoomUid,
     queue: QueueName,
@@ -196,17 +196,17 @@ pub struct Place<'a> {
     holds_wake: bool,
 }
 
-impl Place<'_> {
+impl WaitListEntry<'_> {
     /// Waits for a wake-up, then rejoins the list at the same position. Cancel-safe: no wake-up is lost.
     pub async fn woken(&mut self) {
         // The sender stays in the list until it fires. A closed channel would only cause one extra check.
         let _ = (&mut self.woken).await;
         self.holds_wake = true;
-        (self.woken, _) = self.waiters.stand(self.room, &self.queue, self.ticket);
+        (self.woken, _) = self.waiters.register(self.room, &self.queue, self.ticket);
     }
 
     /// Records that the queue was found empty, which consumes the last wake-up.
-    pub fn left_nothing(&mut self) {
+    pub fn mark_queue_empty(&mut self) {
         self.holds_wake = false;
     }
 
@@ -218,12 +218,12 @@ impl Place<'_> {
     }
 
     /// Records that more items are ready, so that dropping this entry wakes the next waiter.
-    pub fn left_some(&mut self) {
+    pub fn mark_items_remain(&mut self) {
         self.holds_wake = true;
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for WaitListEntry<'_> {
     fn drop(&mut self) {
         // Close first: an earlier wake-up is seen below, and a later one skips this waiter.
         self.woken.close();
@@ -249,7 +249,7 @@ mod tests {
         "jobs".parse().expect("a valid name")
     }
 
-    fn is_woken(place: &mut Place<'_>) -> bool {
+    fn is_woken(place: &mut WaitListEntry<'_>) -> bool {
         place.woken().now_or_never().is_some()
     }
 
@@ -270,7 +270,7 @@ mod tests {
         let mut second = waiters.join(room(), &queue());
         waiters.wake_one(room(), &queue());
         assert!(is_woken(&mut first));
-        first.left_nothing();
+        first.mark_queue_empty();
         waiters.wake_one(room(), &queue());
         assert!(!is_woken(&mut second));
         assert!(is_woken(&mut first));
@@ -305,7 +305,7 @@ mod tests {
         let mut second = waiters.join(room(), &queue());
         waiters.wake_one(room(), &queue());
         assert!(is_woken(&mut first));
-        first.left_nothing();
+        first.mark_queue_empty();
         drop(first);
         assert!(!is_woken(&mut second));
     }
@@ -315,7 +315,7 @@ mod tests {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
-        first.left_some();
+        first.mark_items_remain();
         drop(first);
         assert!(is_woken(&mut second));
     }

@@ -22,13 +22,13 @@ use crate::events::changes;
 use crate::events::hub::Hub;
 use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
-use crate::queues::counts::Takers;
+use crate::queues::counts::ReceiverCounts;
 use crate::queues::waiters::Waiters;
-use crate::shard::intake::Intake;
 use crate::shard::level::AgreedLevel;
 use crate::shard::proposer::Proposer;
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
+use crate::shard::write_throttle::WriteThrottle;
 
 /// Maximum number of deadlines that one `Advance` command handles, so that a burst does not block the shard.
 const ADVANCE_LIMIT: u32 = 512;
@@ -37,7 +37,7 @@ const ADVANCE_LIMIT: u32 = 512;
 /// concurrent calls does not cover them, because a call ends once its stream is open.
 pub const MAX_STREAMS: usize = 8_192;
 
-pub struct Leading {
+pub struct LeaderState {
     pub term: LeaderTerm,
     pub proposer: Proposer,
     pub time: Arc<ShardTime>,
@@ -51,28 +51,33 @@ pub struct Leading {
     pub awareness: Awareness,
     pub documents: Documents,
     /// Permits for server streams; see [`MAX_STREAMS`].
-    pub plain_streams: Arc<Semaphore>,
+    pub server_streams: Arc<Semaphore>,
     /// Cancelled when leadership ends: by the shard, or by the proposer when the group refuses an entry.
     pub ended: CancellationToken,
 }
 
 /// The parts of the shard and host that the leader state needs.
-pub struct Surroundings {
+pub struct LeaderDependencies {
     pub time: ShardTime,
     pub level: AgreedLevel,
     /// The earliest deadline in the shard's tables.
     pub next_due: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
-    pub intake: Arc<Intake>,
+    pub write_throttle: Arc<WriteThrottle>,
 }
 
-impl Leading {
+impl LeaderState {
     /// Creates the leader state. Its tasks are spawned on `tasks` and stop when `ended` is cancelled.
-    pub fn begin(group: Group, term: LeaderTerm, surroundings: Surroundings, tasks: &TaskTracker) -> Arc<Leading> {
-        let Surroundings { time, level, next_due, instruments, intake } = surroundings;
-        let (proposer, proposing) = Proposer::new(intake);
+    pub fn begin(
+        group: Group,
+        term: LeaderTerm,
+        dependencies: LeaderDependencies,
+        tasks: &TaskTracker,
+    ) -> Arc<LeaderState> {
+        let LeaderDependencies { time, level, next_due, instruments, write_throttle } = dependencies;
+        let (proposer, proposing) = Proposer::new(write_throttle);
         let time = Arc::new(time);
-        let leading = Arc::new(Leading {
+        let leading = Arc::new(LeaderState {
             term,
             proposer,
             time: time.clone(),
@@ -84,7 +89,7 @@ impl Leading {
             presence: Presence::new(time.clone()),
             awareness: Awareness::new(time),
             documents: Documents::default(),
-            plain_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             ended: CancellationToken::new(),
         });
         tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
@@ -97,9 +102,9 @@ impl Leading {
     }
 
     /// Returns the current numbers of waiting receivers and delivery streams.
-    pub fn takers(&self) -> Takers {
+    pub fn takers(&self) -> ReceiverCounts {
         let (waiting, full) = self.waiters.counts();
-        Takers { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
+        ReceiverCounts { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
     }
 
     /// Runs the effects of written entries, before their outcomes are returned. This runs on the apply thread, so
@@ -130,7 +135,7 @@ impl Leading {
 }
 
 /// Proposes `Advance` whenever the shard's earliest deadline is reached. An idle shard neither wakes nor writes.
-async fn run_timer(leading: Arc<Leading>, mut next_due: watch::Receiver<Option<Timestamp>>) {
+async fn run_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Option<Timestamp>>) {
     loop {
         let due = *next_due.borrow_and_update();
         let reached = async {
@@ -145,7 +150,7 @@ async fn run_timer(leading: Arc<Leading>, mut next_due: watch::Receiver<Option<T
             // Shard time may run slower than the timer; after an early wake-up, wait again instead of proposing.
             () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
                 let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
-                if let Err(reason) = leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await {
+                if let Err(reason) = leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await {
                     debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
                     return;
                 }

@@ -22,14 +22,14 @@ use tracing::error;
 
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
-use crate::queues::counts::{Deed, QueueCounts, Tally};
-use crate::shard::leadership::Leading;
+use crate::queues::counts::{QueueAction, QueueCounts, Tally};
+use crate::shard::leadership::LeaderState;
 use crate::shard::tables::EngineTables;
 
 /// State shared between the state machine and the rest of its shard.
 pub struct MachineSignals {
     /// The leader state, if this replica is the leader.
-    pub leading: RwLock<Option<Arc<Leading>>>,
+    pub leading: RwLock<Option<Arc<LeaderState>>>,
     /// The earliest deadline in the shard's tables.
     pub next_due: watch::Sender<Option<Timestamp>>,
     /// Pending work for the document compactor.
@@ -57,7 +57,7 @@ impl Default for MachineSignals {
 impl MachineSignals {
     /// Reads the shard's earliest deadline and notifies the timer if it changed. The read happens under the channel's
     /// lock, so a concurrent caller cannot overwrite a newer deadline with an older one.
-    pub fn tell_next_due(&self, group: GroupId, engine: &dyn Engine) {
+    pub fn publish_next_due(&self, group: GroupId, engine: &dyn Engine) {
         self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
             Ok(due) => std::mem::replace(present, due) != due,
             Err(reason) => {
@@ -77,7 +77,7 @@ pub struct ShardMachine {
     /// Item counts of the last applied entries, not yet added to the metrics.
     tally: Tally,
     /// Queue actions of the entry being applied; a field only to reuse the allocation.
-    deeds: Vec<Deed>,
+    actions: Vec<QueueAction>,
     /// Cache of the records decoded by the last batch. It stays valid because this machine makes, or is notified of,
     /// every change to them.
     warm: Warm,
@@ -93,14 +93,14 @@ impl ShardMachine {
             signals,
             effects: Vec::new(),
             tally: Tally::default(),
-            deeds: Vec::new(),
+            actions: Vec::new(),
             warm: Warm::default(),
             due_changed: false,
         }
     }
 
-    fn tell_next_due(&self) {
-        self.signals.tell_next_due(self.group, &*self.engine);
+    fn publish_next_due(&self) {
+        self.signals.publish_next_due(self.group, &*self.engine);
     }
 }
 
@@ -117,14 +117,14 @@ impl StateMachine for ShardMachine {
             if planted(Bug::IgnoreFence) {
                 commands.iter_mut().try_for_each(|command| unfence(self.group, &tables, command)).map_err(stopped)?;
             }
-            self.deeds.clear();
+            self.actions.clear();
             if is_counted {
-                let deeds = |command: &Command| repeat_n(Deed::of(&command.operation), command.outcomes());
-                self.deeds.extend(commands.iter().flat_map(deeds));
+                let actions = |command: &Command| repeat_n(QueueAction::of(&command.operation), command.outcomes());
+                self.actions.extend(commands.iter().flat_map(actions));
             }
             let applied = if entry.awaited { batch.apply(stamp, commands) } else { batch.follow(stamp, commands) };
             let Applied { outcomes, effects, endings, .. } = applied.map_err(stopped)?;
-            self.deeds.iter().zip(&outcomes).for_each(|(deed, outcome)| self.tally.count(*deed, outcome));
+            self.actions.iter().zip(&outcomes).for_each(|(action, outcome)| self.tally.count(*action, outcome));
             if is_counted {
                 self.tally.count_ended(endings);
             }
@@ -155,7 +155,7 @@ impl StateMachine for ShardMachine {
             leading.run(effects);
             // Only a leader needs the deadline; a new leader reads it when it starts.
             if std::mem::take(&mut self.due_changed) {
-                self.tell_next_due();
+                self.publish_next_due();
             }
         }
     }

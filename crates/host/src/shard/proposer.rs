@@ -25,9 +25,9 @@ use tracing::error;
 
 use self::anticipation::Anticipation;
 use crate::faults::{Fault, OVERLOADED_RETRY};
-use crate::shard::intake::{Intake, Overloaded};
 use crate::shard::level::AgreedLevel;
 use crate::shard::time::ShardTime;
+use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
 /// Maximum commands of one shard that are queued or in flight, counted by their outcomes. At the limit, unary calls are
 /// rejected and sessions stop reading and wait in order, so one session's full window cannot starve another's single
@@ -36,7 +36,7 @@ pub const MAX_QUEUED_COMMANDS: usize = 2_048;
 
 /// Reason why a proposed command has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unproposed {
+pub enum ProposalFailure {
     /// The command was never appended, so it is safe to propose it elsewhere.
     #[error("this replica does not lead the shard")]
     NotLeader,
@@ -48,12 +48,12 @@ pub enum Unproposed {
     Overloaded { retry_after: Duration },
 }
 
-impl From<Unproposed> for Fault {
-    fn from(unproposed: Unproposed) -> Fault {
+impl From<ProposalFailure> for Fault {
+    fn from(unproposed: ProposalFailure) -> Fault {
         match unproposed {
-            Unproposed::NotLeader => Fault::not_leader(None, 0),
-            Unproposed::Unknown => Fault::outcome_unknown(),
-            Unproposed::Overloaded { retry_after } => Fault::overloaded(retry_after),
+            ProposalFailure::NotLeader => Fault::not_leader(None, 0),
+            ProposalFailure::Unknown => Fault::outcome_unknown(),
+            ProposalFailure::Overloaded { retry_after } => Fault::overloaded(retry_after),
         }
     }
 }
@@ -64,7 +64,7 @@ struct Proposal {
     outcomes: usize,
     /// Queue capacity that the commands occupy until they are answered.
     room: OwnedSemaphorePermit,
-    answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
+    answer: oneshot::Sender<Result<Vec<Outcome>, ProposalFailure>>,
     passage: Passage,
 }
 
@@ -81,57 +81,57 @@ impl Proposal {
 }
 
 /// The pending outcomes of commands that were queued together, in their order.
-pub type Outcomes = oneshot::Receiver<Result<Vec<Outcome>, Unproposed>>;
+pub type Outcomes = oneshot::Receiver<Result<Vec<Outcome>, ProposalFailure>>;
 
 /// Queues commands. Clones share the queue.
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::UnboundedSender<Proposal>,
     room: Arc<Semaphore>,
-    intake: Arc<Intake>,
+    write_throttle: Arc<WriteThrottle>,
 }
 
 impl Proposer {
-    pub fn new(intake: Arc<Intake>) -> (Proposer, ProposerLoop) {
+    pub fn new(write_throttle: Arc<WriteThrottle>) -> (Proposer, ProposerLoop) {
         #[expect(clippy::disallowed_methods, reason = "bounded by the room that each proposal holds")]
         let (queue, proposals) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(MAX_QUEUED_COMMANDS));
-        (Proposer { queue, room: room.clone(), intake }, ProposerLoop { proposals, room })
+        (Proposer { queue, room: room.clone(), write_throttle }, ProposerLoop { proposals, room })
     }
 
     /// Queues commands for one entry, waiting for queue capacity. Cancel-safe: queues nothing if dropped. `passage`
     /// holds the tracing state of traced commands.
-    pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, Unproposed> {
+    pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, ProposalFailure> {
         let outcomes = commands.iter().map(Command::outcomes).sum();
         let places = MAX_QUEUED_COMMANDS.min(outcomes) as u32;
-        let room = self.room.clone().acquire_many_owned(places).await.map_err(|_| Unproposed::NotLeader)?;
+        let room = self.room.clone().acquire_many_owned(places).await.map_err(|_| ProposalFailure::NotLeader)?;
         self.send(commands, outcomes, room, passage)
     }
 
     /// Queues a client's command and waits for its outcome. Is throttled under store pressure, and fails at once if the
     /// queue is full.
-    pub async fn propose(&self, command: Command) -> Result<Outcome, Unproposed> {
-        let admitted = self.intake.admit(bytes_of(std::slice::from_ref(&command))).await;
-        admitted.map_err(|Overloaded { retry_after }| Unproposed::Overloaded { retry_after })?;
+    pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
+        let admitted = self.write_throttle.admit(bytes_of(std::slice::from_ref(&command))).await;
+        admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
         let room = self.room.clone().try_acquire_owned().map_err(|error| match error {
-            TryAcquireError::NoPermits => Unproposed::Overloaded { retry_after: OVERLOADED_RETRY },
-            TryAcquireError::Closed => Unproposed::NotLeader,
+            TryAcquireError::NoPermits => ProposalFailure::Overloaded { retry_after: OVERLOADED_RETRY },
+            TryAcquireError::Closed => ProposalFailure::NotLeader,
         })?;
         let outcomes = command.outcomes();
         let mut outcomes = outcome_of(self.send(vec![command], outcomes, room, Passage::of_current())?).await?;
-        outcomes.pop().ok_or(Unproposed::Unknown)
+        outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Proposes like [`Proposer::propose`], but waits for queue capacity. Used for the host's own commands and for
     /// commands that a session waits for.
-    pub async fn propose_in_turn(&self, command: Command) -> Result<Outcome, Unproposed> {
+    pub async fn propose_when_ready(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let mut outcomes = outcome_of(self.queue(vec![command], Passage::of_current()).await?).await?;
-        outcomes.pop().ok_or(Unproposed::Unknown)
+        outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Returns how long to stop reading from a session that has just queued `bytes`.
     pub fn pause_after(&self, bytes: usize) -> Duration {
-        self.intake.pause_after(bytes)
+        self.write_throttle.pause_after(bytes)
     }
 
     fn send(
@@ -140,17 +140,17 @@ impl Proposer {
         outcomes: usize,
         room: OwnedSemaphorePermit,
         passage: Passage,
-    ) -> Result<Outcomes, Unproposed> {
+    ) -> Result<Outcomes, ProposalFailure> {
         let (answer, answered) = oneshot::channel();
         let proposal = Proposal { commands, outcomes, room, answer, passage };
-        self.queue.send(proposal).map_err(|_| Unproposed::NotLeader)?;
+        self.queue.send(proposal).map_err(|_| ProposalFailure::NotLeader)?;
         Ok(answered)
     }
 }
 
 /// Waits for the outcomes of queued commands. If the queue closed before proposing them, they were never appended.
-pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, Unproposed> {
-    outcomes.await.unwrap_or(Err(Unproposed::NotLeader))
+pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, ProposalFailure> {
+    outcomes.await.unwrap_or(Err(ProposalFailure::NotLeader))
 }
 
 /// The receiving end of the proposal queue, run as a task of the leader.
@@ -342,9 +342,9 @@ impl Entry {
 
 fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     let failure = match failure {
-        ProposeError::NotLeader { .. } => Unproposed::NotLeader,
+        ProposeError::NotLeader { .. } => ProposalFailure::NotLeader,
         // `Overloaded` is retried only before an entry is submitted, never afterwards.
-        ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => Unproposed::Unknown,
+        ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => ProposalFailure::Unknown,
     };
     for waiting in waiting {
         let _ = waiting.answer.send(Err(failure.clone()));
@@ -365,7 +365,7 @@ const OVERLOADED_PAUSE: Duration = Duration::from_millis(5);
 /// A caller that waits for `count` outcomes of an entry.
 struct Waiting {
     count: usize,
-    answer: oneshot::Sender<Result<Vec<Outcome>, Unproposed>>,
+    answer: oneshot::Sender<Result<Vec<Outcome>, ProposalFailure>>,
     _room: OwnedSemaphorePermit,
 }
 

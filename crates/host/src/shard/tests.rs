@@ -16,9 +16,9 @@ use crate::workers::Blocking;
 /// Timeout that only a hanging test reaches.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-struct Nobody;
+struct NoPeers;
 
-impl PeerTransport for Nobody {
+impl PeerTransport for NoPeers {
     fn call(&self, target: PeerAddress, _: Lane, _: PeerCall, _: Duration) -> PeerFuture {
         Box::pin(async move { Err(PeerError::Unreachable(target.address)) })
     }
@@ -52,9 +52,9 @@ fn step_log(mut writer: LogWriter, mut syncer: LogSyncer) {
 async fn led_alone() -> Arc<Shard> {
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
-    let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(Nobody));
+    let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
     step_log(writer, syncer);
-    let seed = ShardSeed::new(engine, Arc::new(Workers::new(Blocking::Threads)), watch::channel(()).0);
+    let seed = ShardBuilder::new(engine, Arc::new(Workers::new(Blocking::Threads)), watch::channel(()).0);
     let (id, replica) = (ShardId(0), ReplicaId(1));
     let group = raft.open(id.group(), replica, seed.machine(id.group())).await.expect("opened");
     let voters: VoterClocksOf = Arc::new(|_| Box::new(Alone));
@@ -65,12 +65,12 @@ async fn led_alone() -> Arc<Shard> {
 }
 
 /// Proposes a harmless command repeatedly until `wanted` accepts the result.
-async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, Unproposed>) -> bool) {
+async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalFailure>) -> bool) {
     let proposing = async {
         loop {
             if let Ok(leading) = shard.leading() {
                 let operation = Operation::Advance(Advance { limit: 1 });
-                let outcome = leading.proposer.propose_in_turn(Command { origin: Origin::Host, operation }).await;
+                let outcome = leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await;
                 if wanted(&outcome) {
                     return;
                 }
@@ -85,7 +85,7 @@ async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, Unpropose
 async fn shard_serves_again_after_a_failed_leadership_transfer() {
     let shard = led_alone().await;
     propose_until(&shard, Result::is_ok).await;
-    let refused = propose_until(&shard, |outcome| *outcome == Err(Unproposed::NotLeader));
+    let refused = propose_until(&shard, |outcome| *outcome == Err(ProposalFailure::NotLeader));
     let (handed_over, ()) = tokio::join!(shard.transfer(), refused);
     assert!(handed_over.is_err(), "nobody is there to take it");
     propose_until(&shard, Result::is_ok).await;

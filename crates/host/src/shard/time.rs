@@ -67,15 +67,15 @@ pub mod moved {
 
     /// Milliseconds since the start.
     #[derive(Default)]
-    pub struct MovedClock(AtomicU64);
+    pub struct ManualClock(AtomicU64);
 
-    impl MovedClock {
+    impl ManualClock {
         pub fn pass(&self, ms: u64) {
             self.0.fetch_add(ms, Ordering::SeqCst);
         }
     }
 
-    impl Clock for MovedClock {
+    impl Clock for ManualClock {
         fn wall(&self) -> Timestamp {
             Timestamp(1_700_000_000_000).plus_ms(self.0.load(Ordering::SeqCst))
         }
@@ -93,8 +93,8 @@ pub mod moved {
         }
     }
 
-    pub fn time() -> (Arc<MovedClock>, Arc<ShardTime>) {
-        let clock = Arc::new(MovedClock::default());
+    pub fn time() -> (Arc<ManualClock>, Arc<ShardTime>) {
+        let clock = Arc::new(ManualClock::default());
         let time = ShardTime::start(Timestamp(0), clock.clone(), Box::new(Alone));
         (clock, Arc::new(time))
     }

@@ -189,7 +189,7 @@ impl Stream {
     }
 
     /// Sends a frame about a subscription.
-    pub fn ask_of(&self, sequence: u64, subscription: u64, body: Asked) {
+    pub fn ask_for_subscription(&self, sequence: u64, subscription: u64, body: Asked) {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
 

@@ -28,7 +28,7 @@ pub const PATIENCE: Duration = Duration::from_secs(20);
 /// Delay before a call is retried, unless a new leader is announced earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Polling interval for conditions that send no notification.
-const LOOK_PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Wall clock time at which every test cluster starts.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
@@ -71,7 +71,7 @@ impl Clock for TestClock {
 }
 
 /// Initial configuration of a test cluster.
-pub struct Founding {
+pub struct ClusterConfig {
     pub hosts: usize,
     pub shards: u16,
     pub replication: usize,
@@ -81,18 +81,18 @@ pub struct Founding {
     pub version_interval: Option<Duration>,
 }
 
-pub const ONE_HOST: Founding =
-    Founding { hosts: 1, shards: 2, replication: 1, ahead: Vec::new(), version_interval: None };
+pub const ONE_HOST: ClusterConfig =
+    ClusterConfig { hosts: 1, shards: 2, replication: 1, ahead: Vec::new(), version_interval: None };
 /// Three hosts with a single shard, so that one host leads all rooms.
-pub const THREE_HOSTS: Founding =
-    Founding { hosts: 3, shards: 1, replication: 3, ahead: Vec::new(), version_interval: None };
+pub const THREE_HOSTS: ClusterConfig =
+    ClusterConfig { hosts: 3, shards: 1, replication: 3, ahead: Vec::new(), version_interval: None };
 
 fn cluster_token() -> ClusterToken {
     "the token of the host tests".parse().expect("a valid token")
 }
 
 /// The state of a host that survives when it is killed.
-struct Seed {
+struct HostState {
     address: String,
     hosts: Vec<String>,
     founding: FoundingOptions,
@@ -118,7 +118,7 @@ impl Drop for Running {
 }
 
 pub struct Cluster {
-    seeds: Vec<Seed>,
+    seeds: Vec<HostState>,
     running: Vec<Option<Running>>,
     /// Tracks the cluster's table and leaders, as a gateway does.
     client: TableClient,
@@ -126,8 +126,8 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts a cluster and waits until all shards are active.
-    pub async fn start(founding: Founding) -> Cluster {
-        let mut cluster = Cluster::unborn(founding);
+    pub async fn start(founding: ClusterConfig) -> Cluster {
+        let mut cluster = Cluster::not_started(founding);
         for host in 0..cluster.seeds.len() {
             cluster.start_host(host).await;
         }
@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// Configures a cluster's hosts without starting them.
-    pub fn unborn(founding: Founding) -> Cluster {
+    pub fn not_started(founding: ClusterConfig) -> Cluster {
         let bind = |_| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
             listener.set_nonblocking(true).expect("a socket that does not block");
@@ -155,7 +155,7 @@ impl Cluster {
         let seed = |(index, listener): (usize, _)| {
             let clock = TestClock::new();
             clock.jump(founding.ahead.get(index).copied().unwrap_or_default());
-            Seed {
+            HostState {
                 address: hosts[index].clone(),
                 hosts: hosts.clone(),
                 founding: options.clone(),
@@ -166,7 +166,7 @@ impl Cluster {
                 listener: Some(listener),
             }
         };
-        let seeds: Vec<Seed> = listeners.into_iter().enumerate().map(seed).collect();
+        let seeds: Vec<HostState> = listeners.into_iter().enumerate().map(seed).collect();
         let running = seeds.iter().map(|_| None).collect();
         Cluster { seeds, running, client: TableClient::start(hosts, cluster_token()) }
     }
@@ -330,7 +330,7 @@ impl Cluster {
 pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let looks = async {
         while !holds() {
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     timeout(PATIENCE, looks).await.unwrap_or_else(|_| panic!("never happened: {what}"));
@@ -342,7 +342,7 @@ async fn table_where(mut table: TableWatch, holds: impl Fn(&ClusterTable) -> boo
     found.expect("the table is watched").clone().expect("just seen")
 }
 
-impl Seed {
+impl HostState {
     fn open_folder(&self) -> DataFolder {
         let origin = Origin::founder(self.hosts.clone(), &self.address).expect("a founder");
         DataFolder::open(self.folder.path(), &cluster_token(), origin).expect("a folder")

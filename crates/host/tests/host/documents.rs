@@ -41,7 +41,7 @@ impl Caller {
     }
 
     /// Syncs a client-side Yjs replica with the host's document.
-    async fn bring_up(&self, document: &str, replica: &mut Replica) -> v1::Live {
+    async fn sync_replica(&self, document: &str, replica: &mut Replica) -> v1::Live {
         let request = v1::OpenDocumentRequest {
             name: document.into(),
             state_vector: replica.state_vector(),
@@ -53,7 +53,7 @@ impl Caller {
     /// Reads the whole document into a new client-side Yjs replica.
     async fn read_document(&self, document: &str) -> Replica {
         let mut replica = replica(u32::MAX.into());
-        self.bring_up(document, &mut replica).await;
+        self.sync_replica(document, &mut replica).await;
         replica
     }
 
@@ -156,7 +156,7 @@ async fn two_clients_that_edit_at_once_converge() {
     let (_cluster, ada) = lab().await;
     let (mut one, mut two) = (replica(1), replica(2));
     ada.push(NOTES, one.insert(TEXT, 0, "common ").unwrap()).await.unwrap();
-    ada.bring_up(NOTES, &mut two).await;
+    ada.sync_replica(NOTES, &mut two).await;
     ada.push(NOTES, one.insert(TEXT, 7, "one").unwrap()).await.unwrap();
 
     // The second client edits offline and pushes its edits as one update when it reconnects.
@@ -164,10 +164,10 @@ async fn two_clients_that_edit_at_once_converge() {
         two.insert(TEXT, at, text).unwrap();
     }
     two.delete(TEXT, 0, 1).unwrap();
-    let live = ada.bring_up(NOTES, &mut two).await;
+    let live = ada.sync_replica(NOTES, &mut two).await;
     ada.push(NOTES, two.diff(&clocks(&live.state_vector)).unwrap()).await.unwrap();
 
-    ada.bring_up(NOTES, &mut one).await;
+    ada.sync_replica(NOTES, &mut one).await;
     assert_eq!(one.text(TEXT), two.text(TEXT));
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), one.text(TEXT));
     assert_eq!(one.text(TEXT).len(), "ommon onetwo".len());

@@ -60,7 +60,7 @@ impl Stream {
 
     /// Subscribes and reads until the subscription is live. Returns the events received before that.
     async fn follow(&mut self, sequence: u64, subscription: u64, resource: &str, after: u64) -> Vec<v1::Event> {
-        self.ask_of(sequence, subscription, subscribe(resource, after));
+        self.ask_for_subscription(sequence, subscription, subscribe(resource, after));
         let frame = self.next().await.expect("the stream goes on");
         assert_eq!((frame.reply_to, frame.subscription), (sequence, subscription), "{frame:?}");
         assert!(matches!(frame.body, Some(Body::Subscribed(_))), "{frame:?}");

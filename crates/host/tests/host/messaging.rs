@@ -41,7 +41,7 @@ async fn listening(caller: &Caller, cluster: &Cluster, participant: &str) -> Str
     session.ask(1, attach(""));
     session.attached(1).await;
     let resource = format!("{LAB}/ephemeral");
-    session.ask_of(2, SUBSCRIPTION, Asked::Subscribe(v1::Subscribe { resource, ..Default::default() }));
+    session.ask_for_subscription(2, SUBSCRIPTION, Asked::Subscribe(v1::Subscribe { resource, ..Default::default() }));
     assert!(matches!(session.reply(2).await, Body::Subscribed(_)));
     assert!(matches!(session.next().await.unwrap().body, Some(Body::Live(_))));
     session
@@ -92,20 +92,20 @@ impl Caller {
         Ok(self.messaging().post_message(self.request(request)).await?.into_inner())
     }
 
-    async fn listen(&self, participant_uid: &str) -> Result<Ear, Status> {
+    async fn listen(&self, participant_uid: &str) -> Result<EphemeralStream, Status> {
         let request = v1::ReceiveEphemeralRequest { parent: LAB.into(), participant_uid: participant_uid.into() };
         let stream = self.messaging().receive_ephemeral(self.request(request)).await?.into_inner();
-        let mut ear = Ear { stream };
+        let mut ear = EphemeralStream { stream };
         assert!(matches!(ear.element().await, Received::Live(_)));
         Ok(ear)
     }
 }
 
-struct Ear {
+struct EphemeralStream {
     stream: Streaming<v1::ReceiveEphemeralResponse>,
 }
 
-impl Ear {
+impl EphemeralStream {
     async fn element(&mut self) -> Received {
         let next = timeout(PATIENCE, self.stream.message()).await.expect("nothing is heard");
         next.expect("the stream goes on").expect("the stream goes on").body.expect("an element")

@@ -1,12 +1,12 @@
 //! Tests queue features beyond send and receive: nacks, dead letters, limits and delivery streams.
 
-mod coming_back;
 mod consumer_crashes;
 mod consuming;
-mod counted;
-mod kept;
+mod dead_letters;
 mod limits;
-mod looking;
+mod listing;
+mod metrics;
+mod retries;
 mod settling;
 mod sharing;
 
@@ -42,7 +42,7 @@ async fn with_queue(settings: v1::QueueSettings) -> (Cluster, Caller) {
     (cluster, ada)
 }
 
-fn plain() -> v1::QueueSettings {
+fn default_settings() -> v1::QueueSettings {
     v1::QueueSettings::default()
 }
 
@@ -109,7 +109,7 @@ impl Caller {
     }
 
     async fn set_state(&self, state: v1::queue_settings::State) {
-        let settings = v1::QueueSettings { state: Some(state.into()), ..plain() };
+        let settings = v1::QueueSettings { state: Some(state.into()), ..default_settings() };
         let queue = self.update_queue(JOBS, settings).await.unwrap();
         assert_eq!(queue.settings.unwrap().state(), state);
     }

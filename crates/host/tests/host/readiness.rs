@@ -6,11 +6,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Founding, PATIENCE, THREE_HOSTS};
+use crate::cluster::{Cluster, ClusterConfig, PATIENCE, THREE_HOSTS};
 
-const FOUR_SHARDS: Founding =
-    Founding { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const FOUR_SHARDS: ClusterConfig =
+    ClusterConfig { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Fetches `/ready` over HTTP/1.0, which avoids chunked encoding. Returns the status code and the body.
 async fn ready_page(cluster: &Cluster, host: usize) -> (u16, String) {
@@ -31,7 +31,7 @@ async fn becomes_ready(cluster: &Cluster, host: usize) {
                 return;
             }
             assert_eq!((code, body.lines().count()), (503, 1), "{body}");
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     timeout(PATIENCE, looks).await.expect("the host never becomes ready");
@@ -39,7 +39,7 @@ async fn becomes_ready(cluster: &Cluster, host: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hosts_become_ready_only_after_all_have_formed_the_cluster() {
-    let mut cluster = Cluster::unborn(THREE_HOSTS);
+    let mut cluster = Cluster::not_started(THREE_HOSTS);
     cluster.start_host(0).await;
     cluster.start_host(1).await;
     for host in 0..2 {

@@ -14,11 +14,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::calls::{Caller, items};
-use crate::cluster::{Cluster, Founding, PATIENCE, eventually};
+use crate::cluster::{Cluster, ClusterConfig, PATIENCE, eventually};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
-const FOUR_SHARDS: Founding =
-    Founding { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
+const FOUR_SHARDS: ClusterConfig =
+    ClusterConfig { hosts: 3, shards: 4, replication: 3, ahead: Vec::new(), version_interval: None };
 /// Delay before a failed write is retried on another host, and the polling interval for host status.
 const PAUSE: Duration = Duration::from_millis(20);
 

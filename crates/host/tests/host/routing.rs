@@ -5,11 +5,11 @@ use conclave_proto::v1::ErrorReason;
 use tokio::time::timeout;
 
 use crate::calls::{Caller, reason, refusal};
-use crate::cluster::{Cluster, Founding, ONE_HOST, PATIENCE, THREE_HOSTS};
+use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, PATIENCE, THREE_HOSTS};
 
 #[tokio::test]
 async fn call_for_a_shard_on_another_host_fails_with_stale_epoch() {
-    let apart = Founding { hosts: 2, ..ONE_HOST };
+    let apart = ClusterConfig { hosts: 2, ..ONE_HOST };
     let cluster = Cluster::start(apart).await;
     let (leader, _) = cluster.leader("lab").await;
     let other = cluster.caller(1 - leader, "ada").await;
@@ -40,7 +40,7 @@ async fn a_follower_names_the_leader() {
 
 #[tokio::test]
 async fn host_without_the_cluster_table_fails_with_no_leader() {
-    let mut cluster = Cluster::unborn(THREE_HOSTS);
+    let mut cluster = Cluster::not_started(THREE_HOSTS);
     cluster.start_host(0).await;
     let (address, claims) = (cluster.address(0), cluster.claims("ada"));
     let ada = Caller::connect(address, [1; 32], claims, cluster.shared_clock(0));

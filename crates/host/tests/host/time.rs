@@ -6,7 +6,7 @@ use conclave_proto::v1;
 use conclave_types::Timestamp;
 
 use crate::calls::{AckResult, Caller, id, items, receive_request};
-use crate::cluster::{Cluster, Founding, THREE_HOSTS};
+use crate::cluster::{Cluster, ClusterConfig, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const TWO_HOURS: Duration = Duration::from_secs(2 * 60 * 60);
@@ -33,7 +33,7 @@ async fn host_whose_clock_starts_two_hours_ahead_does_not_skew_timestamps() {
     for ahead in 0..3 {
         let mut clocks = vec![Duration::ZERO; 3];
         clocks[ahead] = TWO_HOURS;
-        let cluster = Cluster::start(Founding { ahead: clocks, ..THREE_HOSTS }).await;
+        let cluster = Cluster::start(ClusterConfig { ahead: clocks, ..THREE_HOSTS }).await;
         let (leader, term, ada) = cluster.with_room("lab", "ada").await;
         let (off, _) = stamped(&cluster, &ada).await;
         assert!(off <= TOLERANCE_MS, "host {leader} leads in term {term}, host {ahead} is ahead: off by {off} ms");

@@ -23,7 +23,7 @@ use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::queues::admission;
 use crate::queues::consume::MAX_WINDOW;
-use crate::queues::consume::{ClientStream, own_name};
+use crate::queues::consume::{ClientStream, default_consumer_name};
 use crate::{documents, secrets};
 
 /// Method name that tracing spans use for a send frame.
@@ -111,8 +111,12 @@ impl Session {
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
                 // The default name is stable across resumes, because the client keeps its subscription numbers.
-                let unnamed =
-                    || own_name(&self.ctx.claims.participant, &format!("{}-{number}", secrets::line(self.at.session)));
+                let unnamed = || {
+                    default_consumer_name(
+                        &self.ctx.claims.participant,
+                        &format!("{}-{number}", secrets::line(self.at.session)),
+                    )
+                };
                 let name = format!("{}-{}-{number}", self.at.session, self.at.attachment.0);
                 let stream = ClientStream { name, is_resumed };
                 let v1::Subscribe { consumer, window, credit, lease, .. } = request;
@@ -125,7 +129,7 @@ impl Session {
 
     /// Delays a read's reply until subscribers have been notified of everything that the read may have seen. Does
     /// nothing if the session has no subscriptions.
-    pub(super) fn behind_events(&self, read: ReadFuture) -> ReadFuture {
+    pub(super) fn read_then_wait_for_events(&self, read: ReadFuture) -> ReadFuture {
         if self.subscriptions.is_empty() {
             return read;
         }

@@ -14,7 +14,7 @@ use conclave_types::{AttachmentNumber, RoomUid, Sequence, SessionId};
 use crate::api::context::Context;
 use crate::faults::{self, Fault};
 use crate::secrets::Secrets;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// Identifies a session stream: its room, session and attachment number.
 #[derive(Debug, Clone)]
@@ -61,7 +61,7 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
 
 /// Resumes a session, or starts a new one if the old one is unknown and no state would be lost.
 async fn resume(
-    leading: &Leading,
+    leading: &LeaderState,
     secrets: &Secrets,
     token: &ResumeToken,
     unanswered: bool,
@@ -75,7 +75,7 @@ async fn resume(
         unacknowledged: unanswered,
     });
     let origin = Origin::Call { participant: token.participant.clone() };
-    match leading.proposer.propose_in_turn(Command { origin, operation }).await? {
+    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),
         Outcome::SessionUnknown => Ok((secrets.next_session(token.session)?, AttachmentNumber(1), false)),
         Outcome::Refused(Refusal::SessionForeign) => Err(Fault::resume_token_invalid()),

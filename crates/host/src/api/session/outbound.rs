@@ -20,11 +20,11 @@ const REPLIES: usize = 1_024;
 pub const EVENT_FRAMES: usize = 16;
 
 /// Permit to queue one event frame.
-pub type Place = OwnedSemaphorePermit;
+pub type EventPermit = OwnedSemaphorePermit;
 
 struct Waiting {
     frame: v1::ServerFrame,
-    place: Option<Place>,
+    place: Option<EventPermit>,
 }
 
 /// Sender for a session's outgoing frames.
@@ -35,7 +35,7 @@ pub struct Outbound {
 }
 
 /// Reason why a frame could not be queued.
-pub enum Unsent {
+pub enum SendFailure {
     /// The queue is full because the client reads too slowly. Contains the frame.
     Full(Box<Unqueued>),
     /// The receiver was dropped.
@@ -66,34 +66,34 @@ pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Statu
 
 impl Outbound {
     /// Queues a reply unless the queue is full.
-    pub fn try_send(&self, frame: v1::ServerFrame) -> Result<(), Unsent> {
+    pub fn try_send(&self, frame: v1::ServerFrame) -> Result<(), SendFailure> {
         self.try_queue(Waiting { frame, place: None })
     }
 
     /// Puts a frame of events in the queue.
-    pub fn try_send_events(&self, frame: v1::ServerFrame, place: Place) -> Result<(), Unsent> {
+    pub fn try_send_events(&self, frame: v1::ServerFrame, place: EventPermit) -> Result<(), SendFailure> {
         self.try_queue(Waiting { frame, place: Some(place) })
     }
 
-    fn try_queue(&self, waiting: Waiting) -> Result<(), Unsent> {
+    fn try_queue(&self, waiting: Waiting) -> Result<(), SendFailure> {
         self.frames.try_send(waiting).map_err(|refused| match refused {
-            mpsc::error::TrySendError::Full(waiting) => Unsent::Full(Box::new(Unqueued(waiting))),
-            mpsc::error::TrySendError::Closed(_) => Unsent::Gone,
+            mpsc::error::TrySendError::Full(waiting) => SendFailure::Full(Box::new(Unqueued(waiting))),
+            mpsc::error::TrySendError::Closed(_) => SendFailure::Gone,
         })
     }
 
     /// Waits for queue capacity, then queues the frame. Cancel-safe: sends nothing if dropped.
-    pub async fn send(&self, Unqueued(waiting): Unqueued) -> Result<(), Unsent> {
-        self.frames.send(waiting).await.map_err(|_| Unsent::Gone)
+    pub async fn send(&self, Unqueued(waiting): Unqueued) -> Result<(), SendFailure> {
+        self.frames.send(waiting).await.map_err(|_| SendFailure::Gone)
     }
 
     /// Acquires a permit for an event frame, if one is free.
-    pub fn try_place(&self) -> Option<Place> {
+    pub fn try_place(&self) -> Option<EventPermit> {
         self.places.clone().try_acquire_owned().ok()
     }
 
     /// Waits for a permit for an event frame. Cancel-safe.
-    pub async fn place(&self) -> Option<Place> {
+    pub async fn place(&self) -> Option<EventPermit> {
         self.places.clone().acquire_owned().await.ok()
     }
 
@@ -134,7 +134,7 @@ mod tests {
         for number in 0..room as u64 {
             assert!(outbound.try_send(frame(number)).is_ok());
         }
-        assert!(matches!(outbound.try_send(frame(0)), Err(Unsent::Full(_))));
+        assert!(matches!(outbound.try_send(frame(0)), Err(SendFailure::Full(_))));
         outbound.end(Some(Status::aborted("over")));
         let seen = all(stream);
         assert_eq!(seen.len(), room + 1);

@@ -17,12 +17,12 @@ use super::subscriptions::Opened;
 use crate::api::context::Context;
 use crate::api::handler::Reply;
 use crate::faults::Fault;
-use crate::shard::proposer::{Outcomes, Unproposed};
+use crate::shard::proposer::{Outcomes, ProposalFailure};
 
 pub type OpeningFuture = Pin<Box<dyn Future<Output = (Sequence, Opened)> + Send>>;
 pub type ReadFuture = Pin<Box<dyn Future<Output = Result<Body, Fault>> + Send>>;
 
-enum Owed {
+enum PendingReply {
     /// Frames that were queued together.
     Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)> },
     /// A read. It starts after all earlier frames are answered, so it sees the session's own writes.
@@ -45,12 +45,12 @@ pub enum Answer {
 }
 
 #[derive(Default)]
-pub struct Owing {
-    owed: VecDeque<Owed>,
+pub struct PendingReplies {
+    owed: VecDeque<PendingReply>,
     frames: usize,
 }
 
-impl Owing {
+impl PendingReplies {
     /// Returns the number of unanswered frames.
     pub fn len(&self) -> usize {
         self.frames
@@ -62,35 +62,35 @@ impl Owing {
 
     pub fn proposed(&mut self, outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)>) {
         self.frames += frames.len();
-        self.owed.push_back(Owed::Proposed { outcomes, frames });
+        self.owed.push_back(PendingReply::Proposed { outcomes, frames });
     }
 
     pub fn read(&mut self, sequence: Sequence, read: ReadFuture) {
         self.frames += 1;
-        self.owed.push_back(Owed::Read { sequence, read });
+        self.owed.push_back(PendingReply::Read { sequence, read });
     }
 
     pub fn opening(&mut self, opening: OpeningFuture) {
         self.frames += 1;
         match self.owed.back_mut() {
-            Some(Owed::Openings(openings)) => openings.push_back(opening),
-            _ => self.owed.push_back(Owed::Openings(FuturesOrdered::from_iter([opening]))),
+            Some(PendingReply::Openings(openings)) => openings.push_back(opening),
+            _ => self.owed.push_back(PendingReply::Openings(FuturesOrdered::from_iter([opening]))),
         }
     }
 
     pub fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) {
         self.frames += 1;
-        self.owed.push_back(Owed::Known { sequence, result: Some(result) });
+        self.owed.push_back(PendingReply::Known { sequence, result: Some(result) });
     }
 
     /// Waits for the next answers in frame order; stays pending while the queue is empty. Cancel-safe.
-    pub async fn next(&mut self) -> Result<Answers, Unproposed> {
+    pub async fn next(&mut self) -> Result<Answers, ProposalFailure> {
         let (answers, more) = poll_fn(|cx| {
             let Some(first) = self.owed.front_mut() else { return Poll::Pending };
             let mut more = false;
             let answers: Answers = match first {
-                Owed::Proposed { outcomes, frames } => {
-                    match ready!(Pin::new(outcomes).poll(cx)).unwrap_or(Err(Unproposed::NotLeader)) {
+                PendingReply::Proposed { outcomes, frames } => {
+                    match ready!(Pin::new(outcomes).poll(cx)).unwrap_or(Err(ProposalFailure::NotLeader)) {
                         Ok(outcomes) => std::mem::take(frames)
                             .into_iter()
                             .zip(outcomes)
@@ -99,16 +99,16 @@ impl Owing {
                         Err(unproposed) => return Poll::Ready(Err(unproposed)),
                     }
                 }
-                Owed::Read { sequence, read } => {
+                PendingReply::Read { sequence, read } => {
                     let result = ready!(read.as_mut().poll(cx));
                     vec![(*sequence, result.map(Answer::Body))]
                 }
-                Owed::Openings(openings) => {
+                PendingReply::Openings(openings) => {
                     let opened = ready!(openings.poll_next_unpin(cx));
                     more = !openings.is_empty();
                     opened.map(|(sequence, opened)| (sequence, Ok(Answer::Opened(opened)))).into_iter().collect()
                 }
-                Owed::Known { sequence, result } => {
+                PendingReply::Known { sequence, result } => {
                     result.take().map(|result| (*sequence, result.map(Answer::Body))).into_iter().collect()
                 }
             };

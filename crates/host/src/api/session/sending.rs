@@ -6,7 +6,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_types::Sequence;
 use futures::StreamExt;
 
-use super::outbound::{Place, Unsent};
+use super::outbound::{EventPermit, SendFailure};
 use super::replies::frame;
 use super::{End, Session, subscriptions};
 use crate::events::feed::Element;
@@ -48,13 +48,13 @@ impl Session {
                     let place = self.place().await?;
                     self.send_event(number, next, place).await?;
                 }
-                None => self.until_fed().await?,
+                None => self.wait_for_feeds().await?,
             }
         }
     }
 
     /// Waits until a feed may have data, or until a resumed subscription has opened or failed to open.
-    async fn until_fed(&mut self) -> Result<(), End> {
+    async fn wait_for_feeds(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {
             tokio::select! {
@@ -64,7 +64,7 @@ impl Session {
                 () = wake.notified() => Ok(None),
             }
         };
-        match self.life.lasting(fed).await?? {
+        match self.termination.unless_terminated(fed).await?? {
             Some(opened) => self.reopened(opened).await,
             None => {
                 // The notification may be for a feed that the caller is not waiting for, so record it.
@@ -74,7 +74,7 @@ impl Session {
         }
     }
 
-    async fn send_event(&mut self, number: u64, next: Result<Element, Fault>, place: Place) -> Result<(), End> {
+    async fn send_event(&mut self, number: u64, next: Result<Element, Fault>, place: EventPermit) -> Result<(), End> {
         match next {
             Ok(Element { revision, body }) => {
                 let body = Some(subscriptions::body(body));
@@ -114,17 +114,17 @@ impl Session {
 
     /// Completes a send, waiting for capacity if the queue was full. A client that does not read blocks its session,
     /// but the host can still end the stream.
-    async fn sent(&mut self, sent: Result<(), Unsent>) -> Result<(), End> {
+    async fn sent(&mut self, sent: Result<(), SendFailure>) -> Result<(), End> {
         match sent {
             Ok(()) => Ok(()),
-            Err(Unsent::Gone) => Err(End::Client),
-            Err(Unsent::Full(unqueued)) => {
-                self.life.lasting(self.outbound.send(*unqueued)).await?.map_err(|_| End::Client)
+            Err(SendFailure::Gone) => Err(End::Client),
+            Err(SendFailure::Full(unqueued)) => {
+                self.termination.unless_terminated(self.outbound.send(*unqueued)).await?.map_err(|_| End::Client)
             }
         }
     }
 
-    async fn place(&mut self) -> Result<Place, End> {
+    async fn place(&mut self) -> Result<EventPermit, End> {
         let outbound = &self.outbound;
         let place = async {
             tokio::select! {
@@ -134,6 +134,6 @@ impl Session {
                 place = outbound.place() => place,
             }
         };
-        self.life.lasting(place).await?.ok_or(End::Client)
+        self.termination.unless_terminated(place).await?.ok_or(End::Client)
     }
 }

@@ -14,7 +14,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tokio::sync::Notify;
 
-use crate::events::feed::{Element, ElementBody, Feed, Turns};
+use crate::events::feed::{DocumentPermits, Element, ElementBody, Feed};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
@@ -26,7 +26,7 @@ pub struct Subscriptions {
     by_number: BTreeMap<u64, Subscription>,
     /// Notified when a feed may have an element to send.
     pub wake: Arc<Notify>,
-    pub turns: Turns,
+    pub turns: DocumentPermits,
     /// True if a feed may have an element to send.
     pending: bool,
     /// Number of the subscription served last, for round-robin order.

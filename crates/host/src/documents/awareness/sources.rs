@@ -31,8 +31,8 @@ struct Shown<T> {
     bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
-    /// Time of this source's entry in `looks`.
-    look_at: Timestamp,
+    /// Time of this source's entry in `expiry_checks`.
+    check_at: Timestamp,
 }
 
 /// The newest awareness of each source.
@@ -42,14 +42,14 @@ pub struct Sources<T> {
     /// The documents in which each session has awareness.
     sessions: HashMap<SessionId, BTreeSet<Document>>,
     /// Time of each source's next expiry check. A newer payload does not change it; the check reschedules itself.
-    looks: BTreeSet<(Timestamp, Source)>,
+    expiry_checks: BTreeSet<(Timestamp, Source)>,
     /// Total bytes of all stored payloads.
     bytes: usize,
 }
 
 impl<T> Default for Sources<T> {
     fn default() -> Self {
-        Sources { documents: HashMap::new(), sessions: HashMap::new(), looks: BTreeSet::new(), bytes: 0 }
+        Sources { documents: HashMap::new(), sessions: HashMap::new(), expiry_checks: BTreeSet::new(), bytes: 0 }
     }
 }
 
@@ -75,17 +75,17 @@ impl<T> Sources<T> {
                 let oldest = oldest.map(|(number, _)| Source { document: source.document, number: *number });
                 gone.extend(oldest.and_then(|oldest| self.hide(oldest)));
             }
-            let shown = Shown { value, bytes, session, expires, look_at: expires };
+            let shown = Shown { value, bytes, session, expires, check_at: expires };
             self.documents.entry(source.document).or_default().insert(source.number, shown);
-            self.looks.insert((expires, source));
+            self.expiry_checks.insert((expires, source));
             self.bytes += bytes;
             if let Some(session) = session {
                 self.sessions.entry(session).or_default().insert(source.document);
             }
         }
-        while self.looks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
+        while self.expiry_checks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
             // Approximate the least recently updated source by the one with the earliest expiry check.
-            let oldest = self.looks.iter().map(|(_, other)| *other).find(|other| *other != source);
+            let oldest = self.expiry_checks.iter().map(|(_, other)| *other).find(|other| *other != source);
             let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
             gone.push(hidden);
         }
@@ -95,12 +95,12 @@ impl<T> Sources<T> {
     /// Removes a source and returns its awareness, if it had any.
     pub fn hide(&mut self, source: Source) -> Option<(Source, T)> {
         let of_document = self.documents.get_mut(&source.document)?;
-        let Shown { value, bytes, session, look_at, .. } = of_document.remove(&source.number)?;
+        let Shown { value, bytes, session, check_at, .. } = of_document.remove(&source.number)?;
         self.bytes -= bytes;
         if of_document.is_empty() {
             self.documents.remove(&source.document);
         }
-        self.looks.remove(&(look_at, source));
+        self.expiry_checks.remove(&(check_at, source));
         if let Some(session) = session
             && let Some(documents) = self.sessions.get_mut(&session)
         {
@@ -131,15 +131,15 @@ impl<T> Sources<T> {
 
     /// Removes and returns one expired source. Call it until it returns `None`.
     pub fn expire_one(&mut self, now: Timestamp) -> Option<(Source, T)> {
-        while let Some(&(look_at, source)) = self.looks.first()
-            && look_at <= now
+        while let Some(&(check_at, source)) = self.expiry_checks.first()
+            && check_at <= now
         {
             let shown = self.documents.get_mut(&source.document).and_then(|shown| shown.get_mut(&source.number));
             match shown.filter(|shown| shown.expires > now) {
                 Some(shown) => {
-                    self.looks.remove(&(look_at, source));
-                    shown.look_at = shown.expires;
-                    self.looks.insert((shown.look_at, source));
+                    self.expiry_checks.remove(&(check_at, source));
+                    shown.check_at = shown.expires;
+                    self.expiry_checks.insert((shown.check_at, source));
                 }
                 None => return self.hide(source),
             }
@@ -149,7 +149,7 @@ impl<T> Sources<T> {
 
     /// Returns the time at which [`Sources::expire_one`] should be called next.
     pub fn next(&self) -> Option<Timestamp> {
-        self.looks.first().map(|(look_at, _)| *look_at)
+        self.expiry_checks.first().map(|(check_at, _)| *check_at)
     }
 
     /// Returns a document's unexpired awareness, ordered by source.
@@ -246,9 +246,9 @@ mod tests {
             assert!(sources.show(START, source(number), None, 1, ()).is_empty());
         }
         assert_eq!(sources.show(START, source(MAX_SOURCES), None, 1, ()), [(source(0), ())]);
-        assert_eq!(sources.looks.len(), MAX_SOURCES);
+        assert_eq!(sources.expiry_checks.len(), MAX_SOURCES);
         sources.forget_room(ROOM);
-        assert!(sources.documents.is_empty() && sources.looks.is_empty() && sources.bytes == 0);
+        assert!(sources.documents.is_empty() && sources.expiry_checks.is_empty() && sources.bytes == 0);
     }
 
     #[test]

@@ -2,8 +2,8 @@ use conclave_types::limits::AWARENESS_EXPIRY_MS;
 use conclave_types::{RoomNumber, Slot};
 
 use super::*;
-use crate::events::hub::{Listener, Listening, Taken};
-use crate::shard::time::moved::{MovedClock, time};
+use crate::events::hub::{Listener, ListenerHandle, Taken};
+use crate::shard::time::moved::{ManualClock, time};
 
 const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const NOTES: DocumentNumber = DocumentNumber(7);
@@ -11,10 +11,10 @@ const ADA: SessionId = SessionId([1; 16]);
 const BOB: SessionId = SessionId([2; 16]);
 
 struct Viewed {
-    clock: Arc<MovedClock>,
+    clock: Arc<ManualClock>,
     awareness: Awareness,
     hub: Hub,
-    viewer: Listening,
+    viewer: ListenerHandle,
 }
 
 fn viewed_by(listener: Listener) -> Viewed {
@@ -33,7 +33,7 @@ impl Viewed {
     }
 
     /// Returns the source and payload of each event that the viewer received.
-    fn told(&mut self) -> Vec<(u64, String)> {
+    fn received(&mut self) -> Vec<(u64, String)> {
         let mut taken = Vec::new();
         while self.viewer.take(1 << 20, |_| true, &mut taken) != Taken::Nothing {}
         decoded(&taken)
@@ -44,7 +44,7 @@ impl Viewed {
     }
 }
 
-fn decoded(events: &[Arc<Published>]) -> Vec<(u64, String)> {
+fn decoded(events: &[Arc<PublishedEvent>]) -> Vec<(u64, String)> {
     let mut batch = conclave_proto::events::EventBatch::default();
     events.iter().for_each(|event| batch.push(&event.event));
     let shown = |event: v1::Event| match event.kind {
@@ -59,12 +59,12 @@ fn decoded(events: &[Arc<Published>]) -> Vec<(u64, String)> {
 
 #[test]
 fn viewers_get_every_awareness_update_and_late_joiners_get_the_latest() {
-    let mut viewed = viewed_by(Listener::Anybody);
+    let mut viewed = viewed_by(Listener::Anonymous);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     assert_eq!(viewed.show(Some(ADA), "1"), 1);
     viewed.show(Some(BOB), "2");
     viewed.show(Some(ADA), "3");
-    assert_eq!(viewed.told(), [(ada, "1".into()), (bob, "2".into()), (ada, "3".into())]);
+    assert_eq!(viewed.received(), [(ada, "1".into()), (bob, "2".into()), (ada, "3".into())]);
     assert_eq!(viewed.snapshot(), [(ada, "3".into()), (bob, "2".into())]);
 }
 
@@ -73,45 +73,45 @@ fn session_does_not_receive_its_own_awareness() {
     let mut viewed = viewed_by(Listener::Session(ADA));
     assert_eq!(viewed.show(Some(ADA), "1"), 0);
     assert_eq!(viewed.show(None, "2"), 1);
-    assert_eq!(viewed.told().len(), 1);
+    assert_eq!(viewed.received().len(), 1);
 }
 
 #[test]
 fn empty_payload_or_clean_session_end_removes_awareness() {
-    let mut viewed = viewed_by(Listener::Anybody);
+    let mut viewed = viewed_by(Listener::Anonymous);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     viewed.show(Some(ADA), "1");
     viewed.show(Some(BOB), "2");
     viewed.show(Some(ADA), "");
-    viewed.told();
+    viewed.received();
     assert_eq!(viewed.snapshot(), [(bob, "2".into())]);
     viewed.awareness.session_left(ADA);
     viewed.awareness.session_left(BOB);
     assert!(viewed.snapshot().is_empty());
     viewed.awareness.publish_due(&viewed.hub);
-    assert_eq!(viewed.told(), [(bob, String::new())]);
+    assert_eq!(viewed.received(), [(bob, String::new())]);
     assert_ne!(ada, bob);
 }
 
 #[test]
 fn pending_removal_is_published_before_the_sessions_new_awareness() {
-    let mut viewed = viewed_by(Listener::Anybody);
+    let mut viewed = viewed_by(Listener::Anonymous);
     let ada = session_number(ADA);
     viewed.show(Some(ADA), "1");
     viewed.awareness.session_left(ADA);
     viewed.show(Some(ADA), "2");
     viewed.awareness.publish_due(&viewed.hub);
-    assert_eq!(viewed.told(), [(ada, "1".into()), (ada, String::new()), (ada, "2".into())]);
+    assert_eq!(viewed.received(), [(ada, "1".into()), (ada, String::new()), (ada, "2".into())]);
 }
 
 #[test]
 fn expired_awareness_is_published_as_an_empty_payload() {
-    let mut viewed = viewed_by(Listener::Anybody);
+    let mut viewed = viewed_by(Listener::Anonymous);
     viewed.show(None, "1");
     assert!(viewed.awareness.publish_due(&viewed.hub).is_some());
     viewed.clock.pass(AWARENESS_EXPIRY_MS);
     assert!(viewed.snapshot().is_empty());
     assert_eq!(viewed.awareness.publish_due(&viewed.hub), None);
-    let told: Vec<_> = viewed.told().into_iter().map(|(_, payload)| payload).collect();
-    assert_eq!(told, ["1", ""]);
+    let received: Vec<_> = viewed.received().into_iter().map(|(_, payload)| payload).collect();
+    assert_eq!(received, ["1", ""]);
 }

@@ -10,7 +10,7 @@ use conclave_storage::{EngineError, Family};
 use conclave_types::Revision;
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
 
-use crate::documents::join::Whole;
+use crate::documents::join::DocumentReader;
 use crate::documents::marks::DocumentKey;
 use crate::faults::Fault;
 use crate::shard::Shard;
@@ -58,7 +58,7 @@ pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, 
 
 /// Merges a document's base and its later updates into a new base.
 pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Result<Compacted, CompactError> {
-    let whole = Whole::of(shard, room, document);
+    let whole = DocumentReader::of(shard, room, document);
     let bytes = match whole.header() {
         Ok(header) => header.bytes(),
         Err(_) => return Ok(Compacted::Overtaken),
@@ -97,7 +97,7 @@ struct Merged {
     upto: Revision,
 }
 
-fn merge(whole: &Whole) -> Result<Option<Merged>, CompactError> {
+fn merge(whole: &DocumentReader) -> Result<Option<Merged>, CompactError> {
     let header = whole.header().map_err(CompactError::Read)?;
     let (base, behind) = whole.content(&header).map_err(CompactError::Read)?;
     let Some(upto) = behind.last().map(|update| update.revision) else { return Ok(None) };

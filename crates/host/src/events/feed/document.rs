@@ -23,10 +23,10 @@ use tokio::sync::{Notify, oneshot};
 
 use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
-use super::place::FeedPlace;
-use super::turns::{Turn, Turns};
-use crate::documents::{self, Joined, JoinedUpdate, Joining};
-use crate::events::hub::{Channel, Listening, Published, Taken};
+use super::place::FeedContext;
+use super::turns::{DocumentPermit, DocumentPermits};
+use crate::documents::{self, ClientState, JoinedUpdate, MissingUpdates};
+use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
@@ -34,15 +34,15 @@ use crate::shard::broken;
 const NO_REVISION: Revision = Revision(0);
 
 pub struct DocumentFeed {
-    at: FeedPlace,
+    at: FeedContext,
     number: DocumentNumber,
-    listening: Listening,
+    listening: ListenerHandle,
     wake: Arc<Notify>,
-    turns: Turns,
+    turns: DocumentPermits,
     /// The document's path at the last read from storage.
     path: DocumentPath,
     /// The subscriber's initial state; used until the first sync has been sent completely.
-    first: Joining,
+    first: ClientState,
     /// Position of the feed; meaningful only after the first sync.
     cursor: Cursor,
     joined_once: bool,
@@ -52,29 +52,29 @@ pub struct DocumentFeed {
 
 enum Phase {
     Waiting,
-    Reading { joined: oneshot::Receiver<Result<Joined, Fault>>, turn: Turn },
-    Sending { backlog: Backlog, revision: Revision, vector: Bytes, _turn: Turn },
-    Awareness { shown: VecDeque<Arc<Published>>, vector: Bytes },
+    Reading { joined: oneshot::Receiver<Result<MissingUpdates, Fault>>, turn: DocumentPermit },
+    Sending { backlog: Backlog, revision: Revision, vector: Bytes, _turn: DocumentPermit },
+    Awareness { shown: VecDeque<Arc<PublishedEvent>>, vector: Bytes },
     Following,
 }
 
 impl DocumentFeed {
     /// Finds or creates the document. Joins its channel before storage is read, so that no event is missed.
     pub async fn open(
-        at: FeedPlace,
+        at: FeedContext,
         path: DocumentPath,
         vector: Clocks,
         create: bool,
         after: Revision,
         wake: Arc<Notify>,
-        turns: Turns,
+        turns: DocumentPermits,
     ) -> Result<Self, Fault> {
         refuse_copy_of_former(&at, &path, &vector, after).await?;
         let create = create && at.claims.may_edit(&path);
         let participant = &at.claims.participant;
         let view = documents::open(&at.shard, &at.leading, at.room, &path, create, participant).await?;
         let listening = at.join(Channel::Document(view.number), &wake);
-        let first = if after == NO_REVISION { Joining::Vector(vector) } else { Joining::After(after) };
+        let first = if after == NO_REVISION { ClientState::Vector(vector) } else { ClientState::After(after) };
         Ok(DocumentFeed {
             at,
             number: view.number,
@@ -138,8 +138,8 @@ impl DocumentFeed {
     }
 
     /// Reads the updates that the subscriber is missing: inline for a small document, otherwise in a shard task.
-    fn read(&self) -> oneshot::Receiver<Result<Joined, Fault>> {
-        let have = if self.joined_once { Joining::After(self.cursor.sent()) } else { self.first.clone() };
+    fn read(&self) -> oneshot::Receiver<Result<MissingUpdates, Fault>> {
+        let have = if self.joined_once { ClientState::After(self.cursor.sent()) } else { self.first.clone() };
         let (shard, room, number) = (self.at.shard.clone(), self.at.room, self.number);
         let mut join = Box::pin(async move { documents::join(&shard, room, number, have).await });
         let (mut tell, joined) = oneshot::channel();
@@ -165,14 +165,14 @@ impl DocumentFeed {
         joined
     }
 
-    fn sending(&mut self, joined: Joined, turn: Turn) -> Result<Phase, Fault> {
-        let Joined { updates, revision, vector } = joined;
+    fn sending(&mut self, joined: MissingUpdates, turn: DocumentPermit) -> Result<Phase, Fault> {
+        let MissingUpdates { updates, revision, vector } = joined;
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
         self.path = view.ok_or_else(|| self.gone())?.path;
         // A subscriber that syncs by revision has its own session's updates. One that syncs by vector may have lost
         // them.
-        let by_vector = !self.joined_once && matches!(self.first, Joining::Vector(_));
+        let by_vector = !self.joined_once && matches!(self.first, ClientState::Vector(_));
         let mut backlog = Backlog::default();
         for JoinedUpdate { revision, time, participant, session, update, state } in updates {
             if by_vector || state || !self.at.is_own(session) {
@@ -195,7 +195,7 @@ impl DocumentFeed {
         mut backlog: Backlog,
         revision: Revision,
         vector: Bytes,
-        turn: Turn,
+        turn: DocumentPermit,
     ) -> (Phase, Option<Element>) {
         let next = backlog.next();
         let before = self.cursor.sent();
@@ -216,7 +216,7 @@ impl DocumentFeed {
         (phase, element)
     }
 
-    fn show(&mut self, mut shown: VecDeque<Arc<Published>>, vector: Bytes) -> (Phase, Option<Element>) {
+    fn show(&mut self, mut shown: VecDeque<Arc<PublishedEvent>>, vector: Bytes) -> (Phase, Option<Element>) {
         let mut batch = EventBatch::default();
         while let Some(event) = shown.front()
             && (batch.is_empty() || batch.len() + event.event.len() <= ELEMENT_BYTES)
@@ -271,7 +271,7 @@ impl DocumentFeed {
 /// reconnecting editor would recreate the deleted document or put its text into a new one, and a resuming client would
 /// mix a new document with its old copy.
 async fn refuse_copy_of_former(
-    at: &FeedPlace,
+    at: &FeedContext,
     path: &DocumentPath,
     vector: &Clocks,
     after: Revision,
@@ -285,7 +285,7 @@ async fn refuse_copy_of_former(
 }
 
 /// True if the subscriber's state vector or revision shows that its copy is of a former document at this path.
-fn has_copy_of_former(at: &FeedPlace, path: &DocumentPath, vector: &Clocks, after: Revision) -> Result<bool, Fault> {
+fn has_copy_of_former(at: &FeedContext, path: &DocumentPath, vector: &Clocks, after: Revision) -> Result<bool, Fault> {
     let (tables, group) = (at.shard.tables(), at.shard.group_id());
     if !vector.is_empty() && read::is_copy_of_former_document(&tables, group, at.room, path, vector).map_err(broken)? {
         return Ok(true);

@@ -6,7 +6,7 @@ use conclave_proto::events::EventBatch;
 use conclave_proto::v1;
 use conclave_types::Revision;
 
-use crate::events::hub::Published;
+use crate::events::hub::PublishedEvent;
 
 /// Maximum bytes of events in one element, unless a single event is larger.
 pub const ELEMENT_BYTES: usize = 64 << 10;
@@ -70,9 +70,9 @@ impl Cursor {
 
     /// Batches events taken from the ring buffer, skipping those already read from storage, and advances the cursor.
     /// `taken` must contain whole revisions.
-    pub(super) fn batch(&mut self, taken: &[Arc<Published>]) -> EventBatch {
+    pub(super) fn batch(&mut self, taken: &[Arc<PublishedEvent>]) -> EventBatch {
         let mut batch = EventBatch::default();
-        let fresh = |event: &&Arc<Published>| event.revision == Revision(0) || event.revision > self.stored;
+        let fresh = |event: &&Arc<PublishedEvent>| event.revision == Revision(0) || event.revision > self.stored;
         taken.iter().filter(fresh).for_each(|event| batch.push(&event.event));
         self.sent = taken.iter().map(|event| event.revision).fold(self.sent, Revision::max);
         batch

@@ -10,14 +10,14 @@ use conclave_types::Revision;
 use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, ELEMENT_EVENTS, Element};
-use super::place::FeedPlace;
-use crate::events::hub::{Channel, Listening, Taken};
+use super::place::FeedContext;
+use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 use crate::shard::broken;
 
 pub struct MessagesFeed {
-    at: FeedPlace,
-    listening: Listening,
+    at: FeedContext,
+    listening: ListenerHandle,
     cursor: Cursor,
     caught_up: bool,
     said_live: bool,
@@ -25,7 +25,7 @@ pub struct MessagesFeed {
 
 impl MessagesFeed {
     /// Opens the feed. Joins the channel before storage is read, so that no message is missed.
-    pub fn open(at: FeedPlace, after: Revision, wake: Arc<Notify>) -> Self {
+    pub fn open(at: FeedContext, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Messages, &wake);
         MessagesFeed { at, listening, cursor: Cursor::at(after), caught_up: false, said_live: false }
     }

@@ -10,8 +10,8 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, Element};
-use super::place::FeedPlace;
-use crate::events::hub::{Channel, Listening, Taken};
+use super::place::FeedContext;
+use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 
 const NO_REVISION: Revision = Revision(0);
@@ -19,13 +19,13 @@ const NO_REVISION: Revision = Revision(0);
 const SNAPSHOT_BYTES: usize = 256 << 10;
 
 pub struct ParticipantsFeed {
-    at: FeedPlace,
+    at: FeedContext,
     presence: PresenceEvents,
     said_live: bool,
 }
 
 impl ParticipantsFeed {
-    pub fn open(at: FeedPlace, wake: Arc<Notify>) -> Self {
+    pub fn open(at: FeedContext, wake: Arc<Notify>) -> Self {
         let presence = PresenceEvents::open(&at, &wake);
         ParticipantsFeed { at, presence, said_live: false }
     }
@@ -48,14 +48,14 @@ impl ParticipantsFeed {
 
 /// Produces participant events for every kind of feed that includes them.
 pub struct PresenceEvents {
-    listening: Listening,
+    listening: ListenerHandle,
     missed: bool,
     /// `Attached` events for the participants that did not fit in the snapshot.
     rest: Vec<EncodedEvent>,
 }
 
 impl PresenceEvents {
-    pub fn open(at: &FeedPlace, wake: &Arc<Notify>) -> Self {
+    pub fn open(at: &FeedContext, wake: &Arc<Notify>) -> Self {
         PresenceEvents { listening: at.join(Channel::Participants, wake), missed: true, rest: Vec::new() }
     }
 
@@ -63,7 +63,7 @@ impl PresenceEvents {
         self.missed || !self.rest.is_empty() || self.listening.is_pending()
     }
 
-    pub fn next(&mut self, at: &FeedPlace) -> Result<Option<EventBatch>, Fault> {
+    pub fn next(&mut self, at: &FeedContext) -> Result<Option<EventBatch>, Fault> {
         if self.missed {
             self.missed = false;
             return Ok(Some(self.snapshot(at)));
@@ -85,7 +85,7 @@ impl PresenceEvents {
 
     /// Returns a snapshot of the attached participants. Later channel events may repeat changes that it already
     /// includes, which is harmless.
-    fn snapshot(&mut self, at: &FeedPlace) -> EventBatch {
+    fn snapshot(&mut self, at: &FeedContext) -> EventBatch {
         let mut participants = at.leading.presence.snapshot(at.room, at.listener);
         let mut bytes = 0;
         let fits = participants.iter().take_while(|participant| {

@@ -7,26 +7,26 @@ use conclave_room_wire::refusal::refused;
 use conclave_types::{QueueName, Revision, RoomName, RoomUid};
 use tokio::sync::Notify;
 
-use crate::events::hub::{Channel, Listener, Listening};
+use crate::events::hub::{Channel, Listener, ListenerHandle};
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// Context of a feed: its shard, room and listener.
 #[derive(Clone)]
-pub struct FeedPlace {
+pub struct FeedContext {
     pub shard: Arc<Shard>,
-    pub leading: Arc<Leading>,
+    pub leading: Arc<LeaderState>,
     pub claims: Arc<Claims>,
     pub room: RoomUid,
     pub room_name: RoomName,
     pub listener: Listener,
 }
 
-impl FeedPlace {
+impl FeedContext {
     /// Checks that the room exists and has reached revision `after`. Uses a read barrier, because a deposed leader may
     /// be stale.
-    pub(super) async fn cursor_is_known(&self, after: Revision) -> Result<(), Fault> {
+    pub(super) async fn check_cursor(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;
         if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
@@ -38,7 +38,7 @@ impl FeedPlace {
         revision.map_err(crate::shard::broken)?.ok_or_else(|| faults::room_not_found(&self.room_name))
     }
 
-    pub(super) fn queue_is_there(&self, queue: &QueueName) -> Result<(), Fault> {
+    pub(super) fn check_queue_exists(&self, queue: &QueueName) -> Result<(), Fault> {
         let found = conclave_room::read::queue(&self.shard.tables(), self.shard.group_id(), self.room, queue);
         match found.map_err(crate::shard::broken)? {
             Some(_) => Ok(()),
@@ -46,7 +46,7 @@ impl FeedPlace {
         }
     }
 
-    pub(super) fn join(&self, channel: Channel, wake: &Arc<Notify>) -> Listening {
+    pub(super) fn join(&self, channel: Channel, wake: &Arc<Notify>) -> ListenerHandle {
         self.leading.hub.join(self.room, channel, self.listener, wake.clone())
     }
 

@@ -15,17 +15,17 @@ use tokio::sync::Notify;
 use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::participants::PresenceEvents;
-use super::place::FeedPlace;
-use crate::events::hub::{About, Channel, Listening, Published, Taken};
+use super::place::FeedContext;
+use crate::events::hub::{Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::faults::Fault;
 
 use history::History;
 pub use topics::Topics;
 
 pub struct RoomFeed {
-    at: FeedPlace,
+    at: FeedContext,
     topics: Topics,
-    listening: Listening,
+    listening: ListenerHandle,
     /// `None` unless the topics include participants.
     presence: Option<PresenceEvents>,
     cursor: Cursor,
@@ -50,7 +50,7 @@ impl Phase {
 
 impl RoomFeed {
     /// Opens the feed. Joins the channels before storage is read, so that no event is missed.
-    pub fn open(at: FeedPlace, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
+    pub fn open(at: FeedContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
         let cursor = Cursor::at(after);
@@ -108,10 +108,12 @@ impl RoomFeed {
 
     /// Returns the index of the first event that renames a document from a forbidden path to one that the subscriber
     /// may open.
-    fn came_into_view(&self, taken: &[Arc<Published>]) -> Option<usize> {
+    fn came_into_view(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open(path);
         let place = taken.iter().position(|event| match &event.about {
-            About::Renamed { from, to } => event.revision > self.cursor.stored && !may_open(from) && may_open(to),
+            EventSubject::Renamed { from, to } => {
+                event.revision > self.cursor.stored && !may_open(from) && may_open(to)
+            }
             _ => false,
         })?;
         // The events of one revision are sent together or not at all.

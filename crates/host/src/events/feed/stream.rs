@@ -10,15 +10,15 @@ use tonic::Status;
 
 use super::{Element, ElementBody, Feed};
 use crate::faults::{Fault, OVERLOADED_RETRY};
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 
 /// Polls a feed as fast as its stream is read. The stream ends when leadership is lost or the feed fails.
 pub fn pull(
     feed: Feed,
     wake: Arc<Notify>,
-    leading: Arc<Leading>,
+    leading: Arc<LeaderState>,
 ) -> impl Stream<Item = Result<Element, Status>> + Send + 'static {
-    let Ok(place) = leading.plain_streams.clone().try_acquire_owned() else {
+    let Ok(place) = leading.server_streams.clone().try_acquire_owned() else {
         let overloaded = Status::from(Fault::overloaded(OVERLOADED_RETRY));
         return stream::once(async { Err(overloaded) }).left_stream();
     };

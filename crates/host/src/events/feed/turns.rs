@@ -6,28 +6,28 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of documents that one stream's feeds hold at once: one being sent and one being read.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT: usize = 2;
 
 #[derive(Debug, Clone)]
-pub struct Turns(Arc<Semaphore>);
+pub struct DocumentPermits(Arc<Semaphore>);
 
 /// Permit to hold one whole document in memory; released on drop.
-pub type Turn = OwnedSemaphorePermit;
+pub type DocumentPermit = OwnedSemaphorePermit;
 
-impl Default for Turns {
+impl Default for DocumentPermits {
     fn default() -> Self {
-        Turns(Arc::new(Semaphore::new(AT_ONCE)))
+        DocumentPermits(Arc::new(Semaphore::new(MAX_CONCURRENT)))
     }
 }
 
-impl Turns {
+impl DocumentPermits {
     pub fn is_free(&self) -> bool {
         self.0.available_permits() > 0
     }
 
     /// Acquires a permit if one is free. A feed that gets none retries on its next poll; no wake-up is needed, because
     /// a permit is released together with an element.
-    pub fn take(&self) -> Option<Turn> {
+    pub fn take(&self) -> Option<DocumentPermit> {
         self.0.clone().try_acquire_owned().ok()
     }
 }

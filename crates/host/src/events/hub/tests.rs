@@ -7,13 +7,13 @@ use super::*;
 
 const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 
-fn event(revision: u64, origin: Option<SessionId>, audience: Audience) -> Arc<Published> {
+fn event(revision: u64, origin: Option<SessionId>, audience: Audience) -> Arc<PublishedEvent> {
     let event = EncodedEvent::of(&v1::Event { revision, participant: "x".repeat(100), ..Default::default() });
     let revision = Revision(revision);
-    Arc::new(Published { revision, origin, audience, about: About::Messages, ends_channel: false, event })
+    Arc::new(PublishedEvent { revision, origin, audience, about: EventSubject::Messages, ends_channel: false, event })
 }
 
-fn revisions(listening: &mut Listening) -> (Taken, Vec<u64>) {
+fn revisions(listening: &mut ListenerHandle) -> (Taken, Vec<u64>) {
     let mut taken = Vec::new();
     let found = listening.take(1 << 20, |_| true, &mut taken);
     (found, taken.iter().map(|event| event.revision.0).collect())
@@ -23,14 +23,14 @@ fn revisions(listening: &mut Listening) -> (Taken, Vec<u64>) {
 fn listener_receives_only_events_published_after_it_joined() {
     let hub = Hub::default();
     assert_eq!(hub.publish(ROOM, Channel::Messages, [event(1, None, Audience::All)]), 0);
-    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
+    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     assert_eq!(revisions(&mut listening), (Taken::Nothing, vec![]));
     assert_eq!(hub.publish(ROOM, Channel::Messages, [2, 3].map(|n| event(n, None, Audience::All))), 1);
     assert!(listening.is_pending());
     assert_eq!(revisions(&mut listening), (Taken::Some, vec![2, 3]));
     assert_eq!(revisions(&mut listening), (Taken::Nothing, vec![]));
     drop(listening);
-    assert!(!hub.is_heard(ROOM, Channel::Messages));
+    assert!(!hub.has_listeners(ROOM, Channel::Messages));
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn addressed_event_reaches_only_its_recipients() {
     let (session, uid) = (SessionId([1; 16]), ParticipantUid([9; 16]));
     let mut named = hub.join(ROOM, Channel::Ephemeral, Listener::Session(session), Arc::default());
     let mut plain = hub.join(ROOM, Channel::Ephemeral, Listener::Participant(uid), Arc::default());
-    let mut anybody = hub.join(ROOM, Channel::Ephemeral, Listener::Anybody, Arc::default());
+    let mut anybody = hub.join(ROOM, Channel::Ephemeral, Listener::Anonymous, Arc::default());
     let by_session = Holder { uid: ParticipantUid([3; 16]), session: Some(session) };
     let both = Audience::Only([by_session, Holder { uid, session: None }].into());
     assert_eq!(hub.publish(ROOM, Channel::Ephemeral, [event(0, None, both)]), 2);
@@ -63,7 +63,7 @@ fn addressed_event_reaches_only_its_recipients() {
 #[test]
 fn lagging_listener_is_notified_and_resumes_at_the_newest_event() {
     let hub = Hub::default();
-    let mut slow = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
+    let mut slow = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     let count = RING_EVENTS as u64 + 10;
     for revision in 1..=count {
         hub.publish(ROOM, Channel::Messages, [event(revision, None, Audience::All)]);
@@ -92,7 +92,7 @@ fn dropped_events_are_counted_per_intended_recipient() {
     hub.publish(ROOM, Channel::Ephemeral, (1..=RING_EVENTS as u64).map(|n| event(n, None, Audience::All)));
     // These events are still in the ring when the slow listeners read it, and are skipped.
     say(&|| Audience::All);
-    let behind = |listening: &mut Listening| match revisions(listening) {
+    let behind = |listening: &mut ListenerHandle| match revisions(listening) {
         (Taken::Behind { dropped }, _) => dropped as usize / EACH,
         other => panic!("{other:?}"),
     };
@@ -104,7 +104,7 @@ fn dropped_events_are_counted_per_intended_recipient() {
 #[test]
 fn events_beyond_the_byte_limit_stay_pending() {
     let hub = Hub::default();
-    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
+    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     hub.publish(ROOM, Channel::Messages, (1..=3).map(|n| event(n, None, Audience::All)));
     let mut taken = Vec::new();
     assert_eq!(listening.take(1, |_| true, &mut taken), Taken::Some);
@@ -116,7 +116,7 @@ fn events_beyond_the_byte_limit_stay_pending() {
 #[test]
 fn events_of_one_revision_are_not_split_by_the_byte_limit() {
     let hub = Hub::default();
-    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
+    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     hub.publish(ROOM, Channel::Messages, [1, 1, 1, 2].map(|n| event(n, None, Audience::All)));
     let mut taken = Vec::new();
     assert_eq!(listening.take(1, |_| true, &mut taken), Taken::Some);
@@ -129,7 +129,7 @@ fn document_deletion_ends_the_channel_for_the_deleting_session_too() {
     let session = SessionId([1; 16]);
     let channel = Channel::Document(DocumentNumber(1));
     let mut own = hub.join(ROOM, channel, Listener::Session(session), Arc::default());
-    let mut other = hub.join(ROOM, channel, Listener::Anybody, Arc::default());
+    let mut other = hub.join(ROOM, channel, Listener::Anonymous, Arc::default());
     let mut last = event(1, Some(session), Audience::All);
     Arc::get_mut(&mut last).expect("not shared yet").ends_channel = true;
     hub.publish(ROOM, channel, [last]);
@@ -143,7 +143,7 @@ fn document_deletion_ends_the_channel_for_the_deleting_session_too() {
 #[test]
 fn deleting_a_room_ends_all_its_listeners() {
     let hub = Hub::default();
-    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, Arc::default());
+    let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     hub.end_room(ROOM);
     assert!(listening.is_pending());
     assert_eq!(revisions(&mut listening), (Taken::Ended, vec![]));
@@ -153,7 +153,7 @@ fn deleting_a_room_ends_all_its_listeners() {
 async fn listener_that_waits_after_a_publish_is_still_woken() {
     let hub = Hub::default();
     let wake = Arc::new(Notify::new());
-    let listening = hub.join(ROOM, Channel::Messages, Listener::Anybody, wake.clone());
+    let listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, wake.clone());
     hub.publish(ROOM, Channel::Messages, [event(1, None, Audience::All)]);
     wake.notified().await;
     assert!(listening.is_pending());

@@ -21,7 +21,7 @@ use crate::node::admin::Admin;
 /// HTTP path of the readiness endpoint.
 const PATH: &str = "/ready";
 /// Interval between readiness checks.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a message after which a host counts as unreachable. A leader and its followers exchange clock readings
 /// every second.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ impl Observer {
                 Some(missing) if before.is_none() => info!(missing, "this host is not ready any more"),
                 _ => {}
             }
-            if keep.run_until_cancelled(sleep(LOOK_INTERVAL)).await.is_none() {
+            if keep.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_none() {
                 return;
             }
         }

@@ -16,8 +16,8 @@ fn uid(number: u8) -> ParticipantUid {
     ParticipantUid([number; 16])
 }
 
-fn by_session(participant: &str, session: SessionId) -> Attaching {
-    Attaching {
+fn by_session(participant: &str, session: SessionId) -> AttachRequest {
+    AttachRequest {
         name: name(participant),
         identity: name(participant.split('#').next().expect("a name")),
         attacher: Attacher::Session(session),
@@ -28,12 +28,12 @@ fn by_session(participant: &str, session: SessionId) -> Attaching {
     }
 }
 
-fn by_call(participant: &str, uid: Option<ParticipantUid>) -> Attaching {
-    Attaching { attacher: Attacher::Call(uid), ..by_session(participant, ADA) }
+fn by_call(participant: &str, uid: Option<ParticipantUid>) -> AttachRequest {
+    AttachRequest { attacher: Attacher::Call(uid), ..by_session(participant, ADA) }
 }
 
-fn with_color(attaching: Attaching, color: &str) -> Attaching {
-    Attaching { attributes: BTreeMap::from([("color".into(), color.into())]), ..attaching }
+fn with_color(attaching: AttachRequest, color: &str) -> AttachRequest {
+    AttachRequest { attributes: BTreeMap::from([("color".into(), color.into())]), ..attaching }
 }
 
 fn names(room: &RoomPresence, now: Timestamp) -> Vec<String> {
@@ -41,7 +41,7 @@ fn names(room: &RoomPresence, now: Timestamp) -> Vec<String> {
 }
 
 /// Returns the changes published at `now`: kind, name, and the first byte of the uid.
-fn told(room: &mut RoomPresence, now: Timestamp) -> Vec<(ChangeKind, String, u8)> {
+fn last_published(room: &mut RoomPresence, now: Timestamp) -> Vec<(ChangeKind, String, u8)> {
     let changes = room.changes(now).into_iter();
     changes.map(|change| (change.kind, change.participant.name.to_string(), change.participant.uid.0[0])).collect()
 }
@@ -54,7 +54,7 @@ fn over(from: Timestamp) -> Timestamp {
 fn participant_is_present_until_its_lease_expires() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    assert_eq!(told(&mut room, START), [(ChangeKind::Attached, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, START), [(ChangeKind::Attached, "ada".into(), 1)]);
     assert_eq!(names(&room, over(START).plus_ms(0).min(START.plus_ms(LEASE_MS))), ["ada"]);
     assert_eq!(room.next(), Some(over(START)));
 
@@ -63,7 +63,7 @@ fn participant_is_present_until_its_lease_expires() {
     assert!(names(&room, end).is_empty());
     assert!(room.by_name(end, &name("ada")).is_none() && room.by_uid(end, uid(1)).is_none());
     room.expire(end);
-    assert_eq!(told(&mut room, end), [(ChangeKind::LeaseEnded, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, end), [(ChangeKind::LeaseEnded, "ada".into(), 1)]);
     assert_eq!(room.take_moved().0, [ADA]);
     assert!(room.is_forgettable(end.plus_ms(BATCH_INTERVAL_MS)));
 }
@@ -85,7 +85,7 @@ fn a_renewed_lease_runs_from_its_renewal() {
 fn shortening_a_presence_lease_takes_effect_immediately() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    room.attach(START, Attaching { lease_ms: 5_000, ..by_session("ada", ADA) }, uid(2)).expect("renewed");
+    room.attach(START, AttachRequest { lease_ms: 5_000, ..by_session("ada", ADA) }, uid(2)).expect("renewed");
     assert_eq!(room.checks.iter().next(), Some(&(START.plus_ms(5_000 + RENEWAL_GRAIN_MS), uid(1))));
     assert_eq!(room.checks.len(), 1);
 }
@@ -94,26 +94,26 @@ fn shortening_a_presence_lease_takes_effect_immediately() {
 fn attaching_again_updates_the_participant_and_keeps_its_uid() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     let later = START.plus_ms(1_000);
     let same = room.attach(later, by_session("ada", ADA), uid(2)).expect("renewed");
     assert_eq!((same.uid, same.updated), (uid(1), START));
-    assert_eq!(told(&mut room, later), [], "a renewal is no change");
+    assert_eq!(last_published(&mut room, later), [], "a renewal is no change");
     let red = room.attach(later, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!((red.uid, red.created, red.updated), (uid(1), START, later));
-    assert_eq!(told(&mut room, later), [(ChangeKind::Updated, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, later), [(ChangeKind::Updated, "ada".into(), 1)]);
 }
 
 #[test]
 fn a_session_has_one_participant() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     let later = START.plus_ms(1_000);
     room.attach(later, by_session("ada#phone", ADA), uid(2)).expect("attached under another name");
     assert_eq!(names(&room, later), ["ada#phone"]);
     let moved = [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "ada#phone".into(), 2)];
-    assert_eq!(told(&mut room, later), moved);
+    assert_eq!(last_published(&mut room, later), moved);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn attaching_under_a_name_in_use_is_refused() {
         by_call("ada", None),
         by_call("ada", Some(uid(9))),
         // A different identity can request the same name: both `a` and a token named `a#x` may attach as `a#x`.
-        Attaching { identity: name("eve"), replace: true, ..by_session("ada", BOB) },
+        AttachRequest { identity: name("eve"), replace: true, ..by_session("ada", BOB) },
     ];
     for attaching in refused {
         assert_eq!(room.attach(START, attaching, uid(2)).err(), Some(AttachError::NameHeld));
@@ -146,10 +146,10 @@ fn refused_attach_keeps_the_callers_existing_participant() {
 fn the_same_identity_may_take_a_name_over() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     room.take_moved();
     let later = START.plus_ms(1_000);
-    room.attach(later, Attaching { replace: true, ..by_session("ada", BOB) }, uid(2)).expect("taken over");
+    room.attach(later, AttachRequest { replace: true, ..by_session("ada", BOB) }, uid(2)).expect("taken over");
     let (departed, arrived) = room.take_moved();
     assert_eq!((departed, arrived[0].0), (vec![ADA], BOB));
     let changes = room.changes(later);
@@ -212,7 +212,7 @@ fn participant_limit_refuses_only_new_participants() {
     attach(&mut room, 0, START).expect("renewed");
     let renamed = by_session("other", SessionId(0_u128.to_be_bytes()));
     room.attach(START, renamed, uid(255)).expect("under another name");
-    let replacing = Attaching { replace: true, ..by_session("p1", ADA) };
+    let replacing = AttachRequest { replace: true, ..by_session("p1", ADA) };
     room.attach(START, replacing, uid(254)).expect("in another's place");
     assert_eq!(room.present(START, None).count(), MAX_PARTICIPANTS);
     // Expired participants do not count toward the limit, even before they are removed.
@@ -223,7 +223,7 @@ fn participant_limit_refuses_only_new_participants() {
 fn rapid_presence_changes_are_coalesced_into_ten_batches_per_second() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    assert_eq!(told(&mut room, START).len(), 1);
+    assert_eq!(last_published(&mut room, START).len(), 1);
     let mut batches = Vec::new();
     for ms in 1..=1_000 {
         let now = START.plus_ms(ms);
@@ -242,20 +242,20 @@ fn change_reverted_within_a_batch_is_not_published() {
     let mut room = RoomPresence::default();
     let (ada, bob) = (name("ada"), name("bob"));
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     // A participant attaches and detaches.
     room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
     // An attribute is changed and changed back.
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     room.attach(START, by_session("ada", ADA), uid(3)).expect("changed back");
-    assert!(room.untold.is_empty());
+    assert!(room.unpublished.is_empty());
     // Detaching and re-attaching creates a new participant, so both changes are published.
     room.detach(START, &ada, &ada, None, Some(ADA)).expect("detached");
     room.attach(START, by_session("ada", ADA), uid(4)).expect("attached again");
     let now = START.plus_ms(BATCH_INTERVAL_MS);
     assert_eq!(
-        told(&mut room, now),
+        last_published(&mut room, now),
         [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "ada".into(), 4)]
     );
 }
@@ -264,36 +264,36 @@ fn change_reverted_within_a_batch_is_not_published() {
 fn lease_expiry_is_published_even_if_the_session_reattaches_at_once() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     let end = over(START);
     // The session re-attaches before the expiry is published.
     room.attach(end, by_session("ada", ADA), uid(2)).expect("attached anew");
     assert_eq!(
-        told(&mut room, end),
+        last_published(&mut room, end),
         [(ChangeKind::LeaseEnded, "ada".into(), 1), (ChangeKind::Attached, "ada".into(), 2)]
     );
 }
 
 fn shown(room: &RoomPresence, listener: Option<SessionId>) -> Vec<(String, u8)> {
-    room.told(listener).map(|attached| (attached.name.to_string(), attached.uid.0[0])).collect()
+    room.last_published(listener).map(|attached| (attached.name.to_string(), attached.uid.0[0])).collect()
 }
 
 #[test]
 fn new_watcher_gets_the_last_published_participants() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    told(&mut room, START);
+    last_published(&mut room, START);
     // An unpublished attach and update. The snapshot omits both, so nothing needs retracting if they are undone.
     room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
-    assert!(room.told(None).all(|attached| attached.attributes.is_empty()));
+    assert!(room.last_published(None).all(|attached| attached.attributes.is_empty()));
     // An unpublished departure is not reflected either.
     room.session_left(START, ADA);
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     let now = START.plus_ms(BATCH_INTERVAL_MS);
     assert_eq!(
-        told(&mut room, now),
+        last_published(&mut room, now),
         [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "bob".into(), 2)]
     );
     assert_eq!(shown(&room, None), [("bob".into(), 2)]);
@@ -304,13 +304,13 @@ fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     assert_eq!(shown(&room, Some(ADA)), [("ada".into(), 1)]);
-    told(&mut room, START);
+    last_published(&mut room, START);
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(2)).expect("changed");
-    assert!(room.told(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
+    assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
     // Another session takes the name. Ada will receive that event, but still not her own departure.
-    let bob = Attaching { name: name("ada"), ..by_session("bob", BOB) };
+    let bob = AttachRequest { name: name("ada"), ..by_session("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);
     assert_eq!(shown(&room, Some(BOB)), [("ada".into(), 3)]);

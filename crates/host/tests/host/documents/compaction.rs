@@ -81,16 +81,16 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (_, ada, mut author) = compacted(&cluster).await;
     let mut old = replica(2);
-    ada.bring_up(NOTES, &mut old).await;
+    ada.sync_replica(NOTES, &mut old).await;
     ada.push(NOTES, author.delete(TEXT, 0, 3).unwrap()).await.unwrap();
     ada.push(NOTES, author.insert(TEXT, 0, "end").unwrap()).await.unwrap();
 
-    ada.bring_up(NOTES, &mut old).await;
+    ada.sync_replica(NOTES, &mut old).await;
     assert_same(&old, &author, "by an old vector");
     assert_same(&ada.read_document(NOTES).await, &author, "by no vector");
     let mut present = replica(3);
     present.apply(&author.diff(&Clocks::new()).unwrap()).unwrap();
-    ada.bring_up(NOTES, &mut present).await;
+    ada.sync_replica(NOTES, &mut present).await;
     assert_same(&present, &author, "by the newest vector");
 
     // The next leader serves from the base that it compacted itself.
@@ -101,7 +101,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     assert_same(&ada.read_document(NOTES).await, &author, "by no vector, at the next leader");
     let mut early = replica(4);
     early.apply(&replica(5).insert(TEXT, 0, "of its own ").unwrap()).unwrap();
-    let live = ada.bring_up(NOTES, &mut early).await;
+    let live = ada.sync_replica(NOTES, &mut early).await;
     ada.push(NOTES, early.diff(&clocks(&live.state_vector)).unwrap()).await.unwrap();
     assert_same(&ada.read_document(NOTES).await, &early, "with what was pushed onto the base");
 }

@@ -8,7 +8,7 @@ use conclave_proto::v1::restore_document_request::Target;
 use conclave_types::Timestamp;
 
 use super::*;
-use crate::cluster::{Founding, THREE_HOSTS};
+use crate::cluster::{ClusterConfig, THREE_HOSTS};
 
 impl Caller {
     async fn save(&self, label: &str) -> Result<u64, Status> {
@@ -114,7 +114,7 @@ async fn restore_merges_with_concurrent_edits() {
     let saved = ada.save("good").await.unwrap();
     ada.push(NOTES, one.delete(TEXT, 0, 12).unwrap()).await.unwrap();
     ada.push(NOTES, one.insert(TEXT, 0, "Nonsense.\n").unwrap()).await.unwrap();
-    ada.bring_up(NOTES, &mut two).await;
+    ada.sync_replica(NOTES, &mut two).await;
     let request = v1::OpenDocumentRequest { name: NOTES.into(), ..Default::default() };
     let mut opened = ada.open_document(request).await.unwrap();
     let mut reader = replica(3);
@@ -126,8 +126,8 @@ async fn restore_merges_with_concurrent_edits() {
     for update in typed {
         ada.push(NOTES, update).await.unwrap();
     }
-    ada.bring_up(NOTES, &mut one).await;
-    ada.bring_up(NOTES, &mut two).await;
+    ada.sync_replica(NOTES, &mut one).await;
+    ada.sync_replica(NOTES, &mut two).await;
     assert_eq!(one.text(TEXT), two.text(TEXT));
     assert!(["One.Two.", "Two.One."].map(|end| format!("First line.\nSecond line.\n{end}")).contains(&one.text(TEXT)));
     opened.until_text(&mut reader, &one.text(TEXT)).await;
@@ -205,7 +205,7 @@ async fn versions_outlive_the_host_that_made_them() {
 
 #[tokio::test]
 async fn edited_document_gets_an_automatic_version() {
-    let soon = Founding { version_interval: Some(Duration::from_millis(1)), ..ONE_HOST };
+    let soon = ClusterConfig { version_interval: Some(Duration::from_millis(1)), ..ONE_HOST };
     let cluster = Cluster::start(soon).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

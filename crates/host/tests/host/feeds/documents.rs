@@ -168,7 +168,7 @@ async fn an_open_document_stays_open_when_it_is_renamed_and_ends_when_it_is_dele
 
     // The subscription number can be reused.
     let subscribe = v1::Subscribe { resource: name("notes/done"), create: Some(false), ..Default::default() };
-    other.ask_of(5, 9, Asked::Subscribe(subscribe));
+    other.ask_for_subscription(5, 9, Asked::Subscribe(subscribe));
     assert_eq!(other.refused(5).await, ErrorReason::DocumentNotFound);
     other.follow(6, 9, &name("notes/new"), 0).await;
 }

@@ -116,9 +116,9 @@ async fn reply_to_a_retried_frame_waits_for_resumed_subscriptions() {
 
     // Resume and resend, as a gateway does after it lost the host and the reply.
     let mut resumed = ada.resume("lab", own.token(), 1).await.unwrap();
-    resumed.ask_of(0, 1, subscribe(LOG, others[0]));
-    resumed.ask_of(0, 2, subscribe(LAB, others[0]));
-    resumed.ask_of(0, 3, subscribe(LOG, 1_000_000));
+    resumed.ask_for_subscription(0, 1, subscribe(LOG, others[0]));
+    resumed.ask_for_subscription(0, 2, subscribe(LAB, others[0]));
+    resumed.ask_for_subscription(0, 3, subscribe(LOG, 1_000_000));
     resumed.ask(1, post("mine"));
     let mut seen = [Vec::new(), Vec::new()];
     let answered = loop {
@@ -149,7 +149,7 @@ async fn subscription_that_fails_to_resume_does_not_block_replies() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
-    session.ask_of(0, 1, subscribe(LOG, 1_000_000));
+    session.ask_for_subscription(0, 1, subscribe(LOG, 1_000_000));
     session.ask(1, post("mine"));
     assert_eq!(session.ended(1).await, ErrorReason::CursorAhead);
     session.posted(1).await;
@@ -162,7 +162,7 @@ async fn slow_client_gets_resumed_subscription_events_before_its_reply() {
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
     // Post more than the event permits allow, so the reply and later frames wait until the client reads.
     let others = other.post_many(1..=900, 3_500).await;
-    session.ask_of(0, 1, subscribe(LOG, 0));
+    session.ask_for_subscription(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
     session.ask(3, post("mine too"));
@@ -207,26 +207,26 @@ async fn invalid_subscription_is_refused_and_its_number_stays_free() {
         (1, subscribe(LAB, 1_000), ErrorReason::CursorAhead),
     ];
     for (sequence, (number, asked, reason)) in (1..).zip(refusals) {
-        session.ask_of(sequence, number, asked);
+        session.ask_for_subscription(sequence, number, asked);
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
     session.follow(10, 1, LOG, 0).await;
-    session.ask_of(11, 1, subscribe(LAB, 0));
+    session.ask_for_subscription(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
     // A subscription resumed by a gateway gets a response only if it fails.
-    session.ask_of(0, 2, subscribe(LOG, 1_000));
+    session.ask_for_subscription(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
-    session.ask_of(0, 2, subscribe(LOG, 0));
+    session.ask_for_subscription(0, 2, subscribe(LOG, 0));
     assert!(session.until_live(2).await.is_empty());
 
-    session.ask_of(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
-    session.ask_of(0, 2, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.ask_for_subscription(0, 2, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.follow(12, 1, LOG, 0).await;
     for number in 2..=MAX_SUBSCRIPTIONS as u64 {
-        session.ask_of(0, number, subscribe(LOG, 0));
+        session.ask_for_subscription(0, number, subscribe(LOG, 0));
     }
-    session.ask_of(13, MAX_SUBSCRIPTIONS as u64 + 1, subscribe(LOG, 0));
+    session.ask_for_subscription(13, MAX_SUBSCRIPTIONS as u64 + 1, subscribe(LOG, 0));
     let refused = loop {
         match session.next().await.unwrap() {
             v1::ServerFrame { reply_to: 13, body: Some(Body::Status(status)), .. } => break status,
@@ -242,7 +242,7 @@ async fn a_subscription_sees_the_sessions_own_writes_before_it() {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, send(JOBS, "before"));
-    session.ask_of(2, 1, subscribe(LAB, 0));
+    session.ask_for_subscription(2, 1, subscribe(LAB, 0));
     session.ask(3, get_queue(JOBS));
     let sent = session.sent(1).await.revision;
     let subscribed = session.next().await.unwrap();
@@ -277,7 +277,7 @@ async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     let token = reader.token().clone();
     let (_, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
-    resumed.ask_of(0, 1, subscribe(LOG, *seen.last().unwrap()));
+    resumed.ask_for_subscription(0, 1, subscribe(LOG, *seen.last().unwrap()));
     seen.extend(revisions(&resumed.until_live(1).await));
     assert_eq!(seen, posted);
 }

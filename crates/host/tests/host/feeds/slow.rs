@@ -91,7 +91,7 @@ async fn messages_removed_by_retention_are_reported_as_a_gap() {
 
     // Subscribers of the whole room get the gap marker too.
     let mut reader = ada.begin("lab").await.unwrap();
-    reader.ask_of(1, 1, super::subscribe(LAB, posted[4]));
+    reader.ask_for_subscription(1, 1, super::subscribe(LAB, posted[4]));
     let frames = [reader.next().await.unwrap(), reader.next().await.unwrap()];
     assert!(matches!(frames[0].body, Some(Body::Subscribed(_))));
     let Some(Body::Gap(gap)) = &frames[1].body else { panic!("{frames:?}") };

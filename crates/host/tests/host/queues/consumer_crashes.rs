@@ -16,7 +16,7 @@ const WORKER: &str = "worker";
 
 /// Creates a queue as [`with_queue`] does, and waits until the cluster uses the latest feature level.
 async fn with_attempts(max_attempts: u32) -> (Cluster, Caller) {
-    let (cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(max_attempts), ..plain() }).await;
+    let (cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() }).await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the newest feature level", is_newest).await;
     (cluster, ada)
@@ -189,7 +189,7 @@ async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
     ada.until_waiting(0).await;
 
     let mut resumed = ada.resume("lab", &token, 1).await.unwrap();
-    resumed.ask_of(0, 1, Asked::Subscribe(subscribe(WORKER, 2)));
+    resumed.ask_for_subscription(0, 1, Asked::Subscribe(subscribe(WORKER, 2)));
     assert_eq!(ids(&resumed.held(1).await), [(1, 1)]);
     ada.until_waiting(1).await;
     resumed.reset();

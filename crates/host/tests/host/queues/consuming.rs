@@ -25,7 +25,7 @@ impl Stream {
         subscription: u64,
         asked: v1::Subscribe,
     ) -> Vec<v1::Delivery> {
-        self.ask_of(sequence, subscription, Asked::Subscribe(asked));
+        self.ask_for_subscription(sequence, subscription, Asked::Subscribe(asked));
         let frame = self.next().await.unwrap();
         assert_eq!((frame.reply_to, frame.subscription), (sequence, subscription), "{frame:?}");
         assert!(matches!(frame.body, Some(Body::Subscribed(_))), "{frame:?}");
@@ -61,7 +61,7 @@ impl Stream {
 
 #[tokio::test]
 async fn delivery_stream_receives_items_as_they_are_sent() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", 0)).await.unwrap();
     assert!(consuming.held.is_empty());
@@ -83,7 +83,7 @@ async fn delivery_stream_receives_items_as_they_are_sent() {
 #[tokio::test]
 async fn a_consumer_never_holds_more_than_its_window() {
     const WINDOW: usize = 4;
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 40])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", WINDOW as u32)).await.unwrap();
     let (mut held, mut seen) = (Vec::new(), 0);
@@ -102,7 +102,7 @@ async fn a_consumer_never_holds_more_than_its_window() {
 
 #[tokio::test]
 async fn nack_or_lease_expiry_frees_a_slot_in_the_window() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
     let mut consuming = ada.consume(v1::ConsumeItemsRequest { lease, ..consume("worker", 1) }).await.unwrap();
@@ -115,43 +115,43 @@ async fn nack_or_lease_expiry_frees_a_slot_in_the_window() {
 
 #[tokio::test]
 async fn credit_widens_the_window_of_a_subscription() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     assert!(session.begin_consuming(1, 3, subscribe("worker", 1)).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 1).await), [(1, 1)]);
     session.settle(2, JOBS).await;
-    session.ask_of(0, 3, Asked::Credit(v1::Credit { events: 2 }));
+    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert_eq!(ids(&session.delivered(3, 2).await), [(2, 1), (3, 1)]);
     session.settle(4, JOBS).await;
     // Credit for another subscription number, or for number 0, does not affect this subscription.
-    session.ask_of(0, 4, Asked::Credit(v1::Credit { events: 9 }));
-    session.ask_of(0, 0, Asked::Credit(v1::Credit { events: 9 }));
+    session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 9 }));
+    session.ask_for_subscription(0, 0, Asked::Credit(v1::Credit { events: 9 }));
     session.settle(5, JOBS).await;
-    session.ask_of(0, 3, Asked::Credit(v1::Credit { events: u32::MAX }));
+    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: u32::MAX }));
     assert_eq!(session.delivered(3, 7).await.len(), 7);
 }
 
 #[tokio::test]
 async fn credit_sent_while_the_subscription_opens_is_applied() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
-    session.ask_of(1, 3, Asked::Subscribe(subscribe("worker", 1)));
-    session.ask_of(0, 3, Asked::Credit(v1::Credit { events: 2 }));
+    session.ask_for_subscription(1, 3, Asked::Subscribe(subscribe("worker", 1)));
+    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
     // The same holds when a gateway resends both frames on resume.
-    session.ask_of(0, 4, Asked::Subscribe(subscribe("another", 1)));
-    session.ask_of(0, 4, Asked::Credit(v1::Credit { events: 1 }));
+    session.ask_for_subscription(0, 4, Asked::Subscribe(subscribe("another", 1)));
+    session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
     assert_eq!(ids(&session.delivered(4, 2).await), [(4, 1), (5, 1)]);
 }
 
 #[tokio::test]
 async fn session_can_consume_and_ack_items_that_it_sent_itself() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 1)).await;
     for number in 1..=20 {
@@ -177,7 +177,7 @@ async fn session_can_consume_and_ack_items_that_it_sent_itself() {
 
 #[tokio::test]
 async fn reconnecting_consumer_gets_its_held_deliveries_without_a_new_lease() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut first = ada.consume(consume("worker", 3)).await.unwrap();
     let taken = first.take(3).await;
@@ -203,7 +203,7 @@ async fn reconnecting_consumer_gets_its_held_deliveries_without_a_new_lease() {
 #[tokio::test]
 async fn large_held_deliveries_are_resent_in_several_batches() {
     const ITEM_BYTES: usize = 200 << 10;
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     for _ in 0..5 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(ITEM_BYTES)); 2])).await.unwrap();
     }
@@ -222,7 +222,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("of the session", 1)).await;
-    session.ask_of(0, 1, Asked::Credit(v1::Credit { events: 1 }));
+    session.ask_for_subscription(0, 1, Asked::Credit(v1::Credit { events: 1 }));
     let of_session = session.delivered(1, 2).await;
     let mut consuming = ada.consume(consume("of the call", 2)).await.unwrap();
     let of_call = consuming.take(2).await;
@@ -235,7 +235,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     let mut resumed = resumed.unwrap();
     // Resend the credit, as a gateway does.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
-    resumed.ask_of(0, 1, Asked::Subscribe(asked));
+    resumed.ask_for_subscription(0, 1, Asked::Subscribe(asked));
     assert_eq!(ids(&resumed.held(1).await), ids(&of_session));
     let again = ada.consume(consume("of the call", 2)).await.unwrap();
     assert_eq!(ids(&again.held), ids(&of_call));
@@ -246,7 +246,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
 
 #[tokio::test]
 async fn closed_streams_deliveries_stay_leased_until_they_expire() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
     let mut consuming = ada.consume(v1::ConsumeItemsRequest { lease, ..consume("worker", 2) }).await.unwrap();
@@ -263,8 +263,9 @@ async fn closed_streams_deliveries_stay_leased_until_they_expire() {
 async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     const ROUNDS: u64 = 20;
     const BUSY: usize = 8;
-    let (_cluster, ada) = with_queue(plain()).await;
-    let settings = v1::QueueSettings { max_items: Some(10), overflow: Some(Overflow::DropOldest.into()), ..plain() };
+    let (_cluster, ada) = with_queue(default_settings()).await;
+    let settings =
+        v1::QueueSettings { max_items: Some(10), overflow: Some(Overflow::DropOldest.into()), ..default_settings() };
     ada.create_queue(OTHER, settings).await.unwrap();
     let heavy = item(&"x".repeat(200 << 10));
     let busy: Vec<_> = (0..BUSY)
@@ -297,7 +298,7 @@ async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
 #[tokio::test]
 async fn consumers_take_turns() {
     const ITEMS: usize = 60;
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let (taken, mut counts) = tokio::sync::mpsc::channel(ITEMS);
     for name in ["one", "two", "three"] {
         let mut consuming = ada.consume(consume(name, 100)).await.unwrap();
@@ -321,7 +322,7 @@ async fn consumers_take_turns() {
 
 #[tokio::test]
 async fn full_consumer_does_not_block_deliveries_to_other_consumers() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let held = full.take(1).await;
@@ -338,7 +339,8 @@ async fn full_consumer_does_not_block_deliveries_to_other_consumers() {
 
 #[tokio::test]
 async fn paused_queue_delivers_nothing_to_streams_until_resumed() {
-    let (_cluster, ada) = with_queue(v1::QueueSettings { state: Some(State::Paused.into()), ..plain() }).await;
+    let (_cluster, ada) =
+        with_queue(v1::QueueSettings { state: Some(State::Paused.into()), ..default_settings() }).await;
     let mut consuming = ada.consume(consume("worker", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 0);
@@ -348,10 +350,10 @@ async fn paused_queue_delivers_nothing_to_streams_until_resumed() {
 
 #[tokio::test]
 async fn a_consumer_that_unsubscribed_takes_nothing_more() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 10)).await;
-    session.ask_of(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ids(&ada.take_one("another").await), [(1, 1)]);
@@ -359,7 +361,7 @@ async fn a_consumer_that_unsubscribed_takes_nothing_more() {
 
 #[tokio::test]
 async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut idle = ada.consume(consume("idle", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     idle.take(1).await;
@@ -394,7 +396,7 @@ async fn losing_leadership_ends_delivery_streams_with_not_leader() {
 
 #[tokio::test]
 async fn invalid_or_unauthorized_consume_request_is_refused() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let refused = async |caller: &Caller, request: v1::ConsumeItemsRequest| refusal(caller.consume(request).await);
     assert_eq!(refused(&ada, consume("worker", 1_001)).await, ErrorReason::FieldInvalid);
     assert_eq!(refused(&ada, consume("a/b", 1)).await, ErrorReason::NameInvalid);
@@ -410,11 +412,11 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
         (2, subscribe("worker", 1_001), ErrorReason::FieldInvalid),
         (3, subscribe("a/b", 1), ErrorReason::NameInvalid),
     ] {
-        session.ask_of(sequence, 1, Asked::Subscribe(asked));
+        session.ask_for_subscription(sequence, 1, Asked::Subscribe(asked));
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
     // A subscription resumed by a gateway gets a response only if it fails.
-    session.ask_of(0, 1, Asked::Subscribe(missing));
+    session.ask_for_subscription(0, 1, Asked::Subscribe(missing));
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };
     assert_eq!((frame.reply_to, frame.subscription), (0, 1));

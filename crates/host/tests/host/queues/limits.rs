@@ -17,7 +17,7 @@ async fn waiting(caller: &Caller) -> Stream {
 
 #[tokio::test]
 async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
     let held = ada.take_one("ada").await;
     ada.set_state(State::Paused).await;
@@ -33,7 +33,7 @@ async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
 
 #[tokio::test]
 async fn closed_queue_refuses_sends_but_accepts_acks() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("held"), item("waits")])).await.unwrap();
     let held = ada.take_one("ada").await;
     ada.set_state(State::Closed).await;
@@ -48,7 +48,7 @@ async fn closed_queue_refuses_sends_but_accepts_acks() {
 
 #[tokio::test]
 async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
-    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
+    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
     let (cluster, ada) = with_queue(settings).await;
     let bob = ada.claiming(cluster.claims("bob"));
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
@@ -70,7 +70,7 @@ async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
 
 #[tokio::test]
 async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
-    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
+    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
     let held = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
@@ -81,7 +81,7 @@ async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
 
 #[tokio::test]
 async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
-    let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..plain() }).await;
+    let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..default_settings() }).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1), (2, 1)]);
@@ -90,7 +90,7 @@ async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
     ada.ack_all(&held).await;
     assert_eq!(ids(&first.received(1).await), [(3, 1)]);
     assert_eq!(ids(&second.received(1).await), [(4, 1)]);
-    ada.update_queue(JOBS, v1::QueueSettings { max_in_flight: Some(3), ..plain() }).await.unwrap();
+    ada.update_queue(JOBS, v1::QueueSettings { max_in_flight: Some(3), ..default_settings() }).await.unwrap();
     assert_eq!(ids(&ada.take_one("another").await), [(5, 1)]);
 }
 
@@ -98,7 +98,7 @@ async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
 #[tokio::test]
 async fn the_largest_receives_fit_a_default_grpc_client() {
     const RECEIVED_AT_ONCE: usize = 128;
-    let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..plain() }).await;
+    let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..default_settings() }).await;
 
     // Create dead letters with the maximum number and size of failure records.
     ada.send(batch(JOBS, vec![item(&"x".repeat(5 << 10)); RECEIVED_AT_ONCE])).await.unwrap();
@@ -127,7 +127,7 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
 
 #[tokio::test]
 async fn higher_priority_items_are_delivered_before_older_ones() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let of = |priority, body: &str| v1::NewItem { priority, ..item(body) };
     ada.send(batch(JOBS, vec![of(0, "a"), of(5, "b"), of(9, "c"), of(5, "d")])).await.unwrap();
     let first = ada.receive(up_to(JOBS, 2)).await.unwrap();
@@ -140,7 +140,7 @@ async fn higher_priority_items_are_delivered_before_older_ones() {
 
 #[tokio::test]
 async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let bob = ada.claiming(cluster.claims("bob"));
     let first = of_group("g", "g1");
     ada.send(batch(JOBS, vec![first, of_group("g", "g2"), of_group("h", "h1"), item("single")])).await.unwrap();
@@ -164,7 +164,7 @@ async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
 
 #[tokio::test]
 async fn duplicate_message_id_is_skipped_and_reported() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let named = |message_id: &str| v1::NewItem { message_id: message_id.into(), ..item(message_id) };
     let first = ada.send(batch(JOBS, vec![named("m")])).await.unwrap();
     assert_eq!((first.first_item, first.duplicates), (1, vec![]));
@@ -190,28 +190,29 @@ async fn duplicate_message_id_is_skipped_and_reported() {
 
 #[tokio::test]
 async fn a_full_queue_refuses_or_drops_its_oldest() {
-    let settings = v1::QueueSettings { max_items: Some(2), ..plain() };
+    let settings = v1::QueueSettings { max_items: Some(2), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     let urgent = v1::NewItem { priority: 1, ..item("urgent") };
     ada.send(batch(JOBS, vec![urgent, item("old")])).await.unwrap();
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("new")])).await), ErrorReason::QueueFull);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 2, "all or none");
-    let dropping = v1::QueueSettings { overflow: Some(Overflow::DropOldest.into()), ..plain() };
+    let dropping = v1::QueueSettings { overflow: Some(Overflow::DropOldest.into()), ..default_settings() };
     ada.update_queue(JOBS, dropping).await.unwrap();
     ada.send(batch(JOBS, vec![item("new")])).await.unwrap();
     assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().dropped, 1);
     // Leased items are never dropped to make space.
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("newest")])).await), ErrorReason::QueueFull);
-    let by_bytes = v1::QueueSettings { max_items: Some(100), max_bytes: Some(30), ..plain() };
+    let by_bytes = v1::QueueSettings { max_items: Some(100), max_bytes: Some(30), ..default_settings() };
     ada.update_queue(JOBS, by_bytes).await.unwrap();
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item(&"x".repeat(30))])).await), ErrorReason::QueueFull);
 }
 
 #[tokio::test]
 async fn refusals_are_the_same_by_call_and_by_frame() {
-    let (_cluster, ada) = with_queue(v1::QueueSettings { state: Some(State::Closed.into()), ..plain() }).await;
-    ada.create_queue(OTHER, v1::QueueSettings { max_items: Some(1), ..plain() }).await.unwrap();
+    let (_cluster, ada) =
+        with_queue(v1::QueueSettings { state: Some(State::Closed.into()), ..default_settings() }).await;
+    ada.create_queue(OTHER, v1::QueueSettings { max_items: Some(1), ..default_settings() }).await.unwrap();
     let missing = "rooms/lab/queues/missing";
     let unknown = || vec![v1::Delivery { id: Some(v1::DeliveryId { item: 9, attempt: 1 }), ..Default::default() }];
     let to = |queue: &str, count: usize| Asked::SendItems(batch(queue, vec![item("work"); count]));
@@ -222,7 +223,7 @@ async fn refusals_are_the_same_by_call_and_by_frame() {
     let update = |name: &str, settings: v1::QueueSettings| {
         Asked::UpdateQueue(v1::UpdateQueueRequest { name: name.into(), settings: Some(settings), ..Default::default() })
     };
-    let own_grave = |name: &str| v1::QueueSettings { dead_letter_queue: Some(name.into()), ..plain() };
+    let own_grave = |name: &str| v1::QueueSettings { dead_letter_queue: Some(name.into()), ..default_settings() };
     let cancel = |queue: &str| {
         Asked::CancelItems(v1::CancelItemsRequest { parent: queue.into(), items: vec![1], ..Default::default() })
     };
@@ -245,8 +246,8 @@ async fn refusals_are_the_same_by_call_and_by_frame() {
     let cases = [
         (to(JOBS, 1), ErrorReason::QueueClosed),
         (to(OTHER, 2), ErrorReason::QueueFull),
-        (create(JOBS, plain()), ErrorReason::QueueExists),
-        (update(missing, plain()), ErrorReason::QueueNotFound),
+        (create(JOBS, default_settings()), ErrorReason::QueueExists),
+        (update(missing, default_settings()), ErrorReason::QueueNotFound),
         (update(JOBS, own_grave("jobs")), ErrorReason::FieldInvalid),
         (create(missing, own_grave("missing")), ErrorReason::FieldInvalid),
         (cancel(missing), ErrorReason::QueueNotFound),
@@ -273,7 +274,7 @@ async fn refusals_are_the_same_by_call_and_by_frame() {
 
 #[tokio::test]
 async fn cancel_and_purge_skip_leased_items() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let late = v1::NewItem { delay: milliseconds(60_000), ..item("late") };
     let grouped = [of_group("g", "head"), of_group("g", "next")];
     let all = [vec![item("held"), item("ready"), late], grouped.to_vec()].concat();
@@ -297,7 +298,7 @@ async fn cancel_and_purge_skip_leased_items() {
 
 #[tokio::test]
 async fn waiting_receive_fails_when_its_room_is_deleted() {
-    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..plain() };
+    let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     ada.take_one("full").await;
@@ -316,7 +317,7 @@ async fn waiting_receive_fails_when_its_room_is_deleted() {
 
 #[tokio::test]
 async fn waiting_receive_fails_when_its_queue_is_deleted() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let waiting = {
         let (ada, request) = (ada.clone(), by("idle", receive_request(JOBS, LONG, LONG_LEASE)));
         tokio::spawn(async move { ada.receive(request).await })

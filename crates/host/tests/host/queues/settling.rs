@@ -13,7 +13,7 @@ const CLOCK_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
 async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.take_one("ada").await;
     assert_eq!(ada.nack(nack(&first)).await.unwrap(), [AckResult::Acked]);
@@ -33,7 +33,8 @@ async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
 
 #[tokio::test]
 async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
-    let settings = v1::QueueSettings { backoff: milliseconds(200), max_backoff: milliseconds(500), ..plain() };
+    let settings =
+        v1::QueueSettings { backoff: milliseconds(200), max_backoff: milliseconds(500), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut taken = ada.take_one("ada").await;
@@ -48,7 +49,7 @@ async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
 
 #[tokio::test]
 async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let (began, delay) = (Instant::now(), Duration::from_millis(600));
     let late = v1::NewItem { delay: Some(delay.try_into().unwrap()), ..item("late") };
     ada.send(batch(JOBS, vec![late, item("at once")])).await.unwrap();
@@ -60,7 +61,7 @@ async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
 
 #[tokio::test]
 async fn an_extended_lease_is_longer_and_a_shortened_one_ends_sooner() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("longer"), item("shorter")])).await.unwrap();
     let longer = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
     let shorter = ada.take_one("ada").await;
@@ -74,7 +75,7 @@ async fn an_extended_lease_is_longer_and_a_shortened_one_ends_sooner() {
 
 #[tokio::test]
 async fn at_most_once_receive_removes_the_item_on_delivery() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("gone"), item("stays")])).await.unwrap();
     let take = v1::ReceiveItemsRequest { parent: JOBS.into(), take: true, ..Default::default() };
     let taken = ada.receive(take.clone()).await.unwrap();
@@ -91,7 +92,7 @@ async fn at_most_once_receive_removes_the_item_on_delivery() {
 
 #[tokio::test]
 async fn ack_nack_or_extend_after_lease_expiry_is_stale_and_has_no_effect() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
     let before = ada.queue(JOBS).await.unwrap();
@@ -107,7 +108,7 @@ async fn ack_nack_or_extend_after_lease_expiry_is_stale_and_has_no_effect() {
 
 #[tokio::test]
 async fn settling_an_earlier_attempt_does_not_affect_the_current_delivery() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
     let second = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
@@ -123,7 +124,7 @@ async fn settling_an_earlier_attempt_does_not_affect_the_current_delivery() {
 
 #[tokio::test]
 async fn item_is_not_delivered_after_its_time_to_live() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let mortal = |body: &str| v1::NewItem { time_to_live: milliseconds(30_000), ..item(body) };
     ada.send(batch(JOBS, vec![mortal("held"), mortal("waits"), item("stays")])).await.unwrap();
     let held = ada.take_one("ada").await;
@@ -138,7 +139,7 @@ async fn item_is_not_delivered_after_its_time_to_live() {
 
 #[tokio::test]
 async fn exactly_one_of_several_concurrent_receivers_gets_an_item() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let workers: Vec<Caller> = (0..4).map(|worker| ada.claiming(cluster.claims(&format!("worker-{worker}")))).collect();
     for round in 1..=50 {
         ada.send(batch(JOBS, vec![item("contested")])).await.unwrap();

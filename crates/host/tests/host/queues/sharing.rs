@@ -20,7 +20,7 @@ impl Caller {
 
 #[tokio::test]
 async fn workers_with_one_token_are_not_given_each_others_jobs() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 6])).await.unwrap();
     let mut first = ada.consume(consume("", 2)).await.unwrap();
     assert_eq!(ids(&first.take(2).await), [(1, 1), (2, 1)]);
@@ -44,7 +44,7 @@ async fn workers_with_one_token_are_not_given_each_others_jobs() {
 
 #[tokio::test]
 async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 9])).await.unwrap();
     let taken = ada.consume_as("1f", 2).await.take(2).await;
     assert!(ada.consume_as("2f", 2).await.held.is_empty());
@@ -54,13 +54,13 @@ async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
     session.begin_consuming(1, 7, subscribe("", 1)).await;
     let taken = session.delivered(7, 1).await;
     let mut resumed = ada.resume("lab", session.token(), 1).await.unwrap();
-    resumed.ask_of(0, 7, Asked::Subscribe(subscribe("", 1)));
+    resumed.ask_for_subscription(0, 7, Asked::Subscribe(subscribe("", 1)));
     assert_eq!(ids(&resumed.held(7).await), ids(&taken));
 }
 
 #[tokio::test]
 async fn a_newer_stream_of_a_consumer_ends_the_older() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let mut first = ada.consume(consume("worker", 2)).await.unwrap();
     let taken = first.take(2).await;
@@ -89,7 +89,7 @@ async fn a_newer_stream_of_a_consumer_ends_the_older() {
 async fn burst_of_items_is_shared_among_waiting_consumers() {
     const CONSUMERS: usize = 10;
     const ITEMS: usize = 60;
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut idle = Vec::new();
     for _ in 0..CONSUMERS {
         idle.push(ada.consume(consume("", 0)).await.unwrap());
@@ -106,7 +106,7 @@ async fn burst_of_items_is_shared_among_waiting_consumers() {
 
 #[tokio::test]
 async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
-    let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..plain() };
+    let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..default_settings() };
     let (_cluster, ada) = with_queue(most(1)).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", 10)).await.unwrap();
@@ -119,7 +119,7 @@ async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
 
 #[tokio::test]
 async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     let named = v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", up_to(JOBS, 2)) };
     let received = [ada.receive(by("worker", up_to(JOBS, 2))).await, ada.receive(named).await].map(Result::unwrap);

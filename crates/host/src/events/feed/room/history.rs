@@ -25,7 +25,7 @@ use crate::events::changes;
 use crate::events::feed::backlog::Backlog;
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
 use crate::events::feed::messages;
-use crate::events::feed::place::FeedPlace;
+use crate::events::feed::place::FeedContext;
 use crate::faults::Fault;
 use crate::shard::broken;
 use crate::shard::tables::EngineTables;
@@ -54,7 +54,7 @@ struct Messages {
 /// The source of the next event. Variant order breaks ties within a revision: a document is created before it is
 /// updated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Turn {
+enum NextSource {
     Change,
     Document(DocumentNumber),
     Message,
@@ -63,12 +63,12 @@ enum Turn {
 
 /// One consistent state of a room.
 struct View<'a> {
-    at: &'a FeedPlace,
+    at: &'a FeedContext,
     view: Arc<dyn EngineView>,
 }
 
 impl View<'_> {
-    fn of(at: &FeedPlace) -> View<'_> {
+    fn of(at: &FeedContext) -> View<'_> {
         View { at, view: at.shard.snapshot() }
     }
 
@@ -83,7 +83,7 @@ impl View<'_> {
 
 impl History {
     /// Starts reading the history from `after` to the room's current revision.
-    pub fn begin(at: &FeedPlace, topics: &Topics, after: Revision) -> Result<History, Fault> {
+    pub fn begin(at: &FeedContext, topics: &Topics, after: Revision) -> Result<History, Fault> {
         let view = View::of(at);
         let (tables, group, room) = (view.tables(), view.group(), at.room);
         let revision = read::revision(&tables, group, room).map_err(broken)?;
@@ -121,10 +121,10 @@ impl History {
     }
 
     /// Puts the next events in the backlog, about as many as an element holds.
-    pub fn read(&mut self, at: &FeedPlace, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
+    pub fn read(&mut self, at: &FeedContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         let view = View::of(at);
         if let Some(forgotten) = self.forgotten.take() {
-            self.tell_gap(forgotten, backlog);
+            self.report_gap(forgotten, backlog);
         }
         loop {
             self.read_messages(&view, backlog)?;
@@ -140,7 +140,7 @@ impl History {
     }
 
     /// Queues a gap marker for the trimmed events up to revision `to`.
-    fn tell_gap(&self, to: Revision, backlog: &mut Backlog) {
+    fn report_gap(&self, to: Revision, backlog: &mut Backlog) {
         let gap = v1::Gap { from_revision: self.read_to.0, to_revision: to.0, dropped_count: 0 };
         backlog.push_gap(Revision(self.read_to.0 + 1), gap);
     }
@@ -159,18 +159,18 @@ impl History {
         messages.read_to = read.last().map_or(self.upto, |last| last.revision);
         messages.waiting = read.into();
         if after < trimmed_to {
-            self.tell_gap(trimmed_to, backlog);
+            self.report_gap(trimmed_to, backlog);
         }
         Ok(())
     }
 
     /// Returns the lowest next revision and its source. A document may turn out to have no update at that revision.
-    fn turn(&self) -> Option<(Revision, Turn)> {
-        let change = self.changes.front().map(|change| (change.revision, Turn::Change));
-        let document = self.documents.next().map(|(revision, document)| (revision, Turn::Document(document)));
+    fn turn(&self) -> Option<(Revision, NextSource)> {
+        let change = self.changes.front().map(|change| (change.revision, NextSource::Change));
+        let document = self.documents.next().map(|(revision, document)| (revision, NextSource::Document(document)));
         let message = self.messages.as_ref().and_then(|messages| messages.waiting.front());
-        let message = message.map(|message| (message.revision, Turn::Message));
-        let queue = self.queues.front().map(|(revision, _)| (*revision, Turn::Queue));
+        let message = message.map(|message| (message.revision, NextSource::Message));
+        let queue = self.queues.front().map(|(revision, _)| (*revision, NextSource::Queue));
         [change, document, message, queue].into_iter().flatten().min()
     }
 
@@ -179,27 +179,27 @@ impl History {
         view: &View<'_>,
         topics: &Topics,
         revision: Revision,
-        turn: Turn,
+        turn: NextSource,
         backlog: &mut Backlog,
     ) -> Result<(), Fault> {
         match turn {
-            Turn::Change => {
+            NextSource::Change => {
                 let change = self.changes.pop_front();
                 change.iter().for_each(|change| push_change(view.at, topics, change, backlog));
             }
-            Turn::Document(number) => {
+            NextSource::Document(number) => {
                 let Some(mut document) = self.documents.begin(revision, number) else { return Ok(()) };
-                let before = self.turn().unwrap_or((Revision(u64::MAX), Turn::Queue));
+                let before = self.turn().unwrap_or((Revision(u64::MAX), NextSource::Queue));
                 let next = document.take(view, (revision, number), (self.upto, before), backlog)?;
                 self.documents.end(document, number, next);
             }
-            Turn::Message => {
+            NextSource::Message => {
                 let message = self.messages.as_mut().and_then(|messages| messages.waiting.pop_front());
                 if let Some(message) = message.filter(|message| !view.at.is_own(message.session)) {
                     backlog.push_event(message.revision, messages::encoded(&message));
                 }
             }
-            Turn::Queue => {
+            NextSource::Queue => {
                 if let Some((revision, queue)) = self.queues.pop_front() {
                     let QueueView { name: queue, ready, leased, is_deleted, .. } = queue;
                     let kind = match is_deleted {
@@ -215,7 +215,7 @@ impl History {
     }
 }
 
-fn push_change(at: &FeedPlace, topics: &Topics, change: &StoredDocumentChange, backlog: &mut Backlog) {
+fn push_change(at: &FeedContext, topics: &Topics, change: &StoredDocumentChange, backlog: &mut Backlog) {
     if at.is_own(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
         return;
     }

@@ -3,7 +3,7 @@
 use conclave_auth::Claims;
 use conclave_proto::v1::Topic;
 
-use crate::events::hub::About;
+use crate::events::hub::EventSubject;
 use crate::faults::Fault;
 use crate::scope;
 
@@ -61,13 +61,13 @@ impl Topics {
     }
 
     /// True if this subscriber should receive an event of the room's channel. Participants have their own channel.
-    pub fn want(&self, about: &About, claims: &Claims) -> bool {
+    pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
         match about {
-            About::Document(path) => self.documents && claims.may_open(path),
-            About::Renamed { from, to } => self.documents && (claims.may_open(from) || claims.may_open(to)),
-            About::Messages => self.messages,
-            About::Queues => self.queues,
-            About::Participants | About::Ephemeral => false,
+            EventSubject::Document(path) => self.documents && claims.may_open(path),
+            EventSubject::Renamed { from, to } => self.documents && (claims.may_open(from) || claims.may_open(to)),
+            EventSubject::Messages => self.messages,
+            EventSubject::Queues => self.queues,
+            EventSubject::Participants | EventSubject::Ephemeral => false,
         }
     }
 }

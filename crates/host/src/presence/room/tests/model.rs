@@ -77,14 +77,14 @@ impl LateWatcher {
     fn look(&mut self, room: &RoomPresence) {
         match self.shown_in.checked_sub(1) {
             Some(left) => self.shown_in = left,
-            None if self.known.is_none() => self.known = Some(known(room.told(None))),
+            None if self.known.is_none() => self.known = Some(known(room.last_published(None))),
             None => {}
         }
     }
 
     /// Applies the received changes to the snapshot, which may already include some of them.
     fn end(mut self, room: &RoomPresence) -> Known {
-        let mut known = self.known.take().unwrap_or_else(|| known(room.told(None)));
+        let mut known = self.known.take().unwrap_or_else(|| known(room.last_published(None)));
         for Change { kind, participant, .. } in self.heard {
             let name = participant.name.to_string();
             match kind {
@@ -157,14 +157,14 @@ proptest! {
             match act {
                 Act::Attach { session, name, color, lease_s, replace } => {
                     let attaching = by_session(&format!("ada#{name}"), SessionId([session; 16]));
-                    let attaching = Attaching { lease_ms: lease_s * 1_000, replace, ..attaching };
+                    let attaching = AttachRequest { lease_ms: lease_s * 1_000, replace, ..attaching };
                     let attaching = with_color(attaching, &color.to_string());
                     if let Ok(attached) = room.attach(now, attaching, uid(fresh)) {
                         signs.insert(attached.uid, (now, lease_s * 1_000));
                     }
                 }
                 Act::Call { name, uid: known, color, replace } => {
-                    let attaching = Attaching { replace, ..by_call(&format!("ada#{name}"), Some(uid(known))) };
+                    let attaching = AttachRequest { replace, ..by_call(&format!("ada#{name}"), Some(uid(known))) };
                     if let Ok(attached) = room.attach(now, with_color(attaching, &color.to_string()), uid(fresh)) {
                         signs.insert(attached.uid, (now, LEASE_MS));
                     }
@@ -193,7 +193,7 @@ proptest! {
                 }
                 Act::Watch { later } => late.push(LateWatcher { shown_in: later, heard: Vec::new(), known: None }),
             }
-            prop_assert_eq!(&watcher.known, &known(room.told(None)), "shown is what was told");
+            prop_assert_eq!(&watcher.known, &known(room.last_published(None)), "shown is what was told");
             late.iter_mut().for_each(|late| late.look(&room));
             check(&room, now, &signs)?;
         }
@@ -207,7 +207,7 @@ proptest! {
         for late in late {
             prop_assert_eq!(&late.end(&room), &present, "a watcher that came later");
         }
-        prop_assert!(room.untold.is_empty());
+        prop_assert!(room.unpublished.is_empty());
     }
 }
 

@@ -15,7 +15,7 @@ use conclave_room::local::LocalHeader;
 use conclave_room::read::{self, DocumentView, StoredDocumentChange, StoredUpdate};
 use conclave_types::{DocumentNumber, DocumentPath, Revision, Timestamp};
 
-use super::{Turn, View};
+use super::{NextSource, View};
 use crate::events::feed::backlog::Backlog;
 use crate::events::update::Update;
 use crate::faults::Fault;
@@ -113,7 +113,7 @@ impl Document {
         &mut self,
         view: &View<'_>,
         (revision, number): (Revision, DocumentNumber),
-        (upto, before): (Revision, (Revision, Turn)),
+        (upto, before): (Revision, (Revision, NextSource)),
         backlog: &mut Backlog,
     ) -> Result<Option<Revision>, Fault> {
         if self.ahead.is_empty() {
@@ -137,7 +137,7 @@ impl Document {
         let mut next = None;
         while let Some(first) = self.ahead.front() {
             next = Some(first.revision);
-            let is_first = (first.revision, Turn::Document(number)) < before;
+            let is_first = (first.revision, NextSource::Document(number)) < before;
             if first.revision > upto || !is_first || backlog.is_full() {
                 return Ok(next);
             }

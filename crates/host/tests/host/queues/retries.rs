@@ -14,7 +14,7 @@ const MADE: &str = "rooms/lab/queues/made";
 fn frames(taken: &[v1::Delivery]) -> Vec<Asked> {
     let one = |at: usize| &taken[at..=at];
     let create = v1::CreateQueueRequest { name: MADE.into(), ..Default::default() };
-    let settings = Some(v1::QueueSettings { max_attempts: Some(7), ..plain() });
+    let settings = Some(v1::QueueSettings { max_attempts: Some(7), ..default_settings() });
     let update = v1::UpdateQueueRequest { name: MADE.into(), settings, ..Default::default() };
     let cancel = v1::CancelItemsRequest { parent: JOBS.into(), items: vec![4, 4, 1], ..Default::default() };
     let (parent, destination) = (JOBS.into(), OTHER.into());
@@ -97,7 +97,7 @@ fn are_the_same(outcomes: &[Body], again: &[Body]) {
 
 #[tokio::test]
 async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let (mut first, taken) = holding_three(&ada).await;
     let frames = frames(&taken);
     let outcomes = replies(&mut first, &frames).await;
@@ -130,7 +130,7 @@ async fn stored_results_of_queue_operations_survive_a_leader_change() {
 
 #[tokio::test]
 async fn call_retried_with_its_request_id_gets_the_original_response() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let taken = ada.receive(up_to(JOBS, 2)).await.unwrap();
     let named = |name: &str| v1::NackDeliveriesRequest { request_id: name.into(), ..nack(&taken[..1]) };

@@ -19,7 +19,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
 /// Delays client writes according to store pressure.
-pub struct Intake {
+pub struct WriteThrottle {
     engine: Arc<dyn Engine>,
     instruments: Arc<HostInstruments>,
 }
@@ -29,9 +29,9 @@ pub struct Overloaded {
     pub retry_after: Duration,
 }
 
-impl Intake {
-    pub fn new(engine: Arc<dyn Engine>, instruments: Arc<HostInstruments>) -> Arc<Intake> {
-        Arc::new(Intake { engine, instruments })
+impl WriteThrottle {
+    pub fn new(engine: Arc<dyn Engine>, instruments: Arc<HostInstruments>) -> Arc<WriteThrottle> {
+        Arc::new(WriteThrottle { engine, instruments })
     }
 
     /// Waits until a write of size `bytes` may be proposed, or refuses it.

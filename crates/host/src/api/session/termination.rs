@@ -12,21 +12,21 @@ use super::attach::Attachment;
 use crate::api::context::Context;
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
-use crate::shard::leadership::Leading;
+use crate::shard::leadership::LeaderState;
 use crate::shard::streams::EndReason;
 
-pub struct Life {
+pub struct Termination {
     shard: Arc<Shard>,
-    leading: Arc<Leading>,
+    leading: Arc<LeaderState>,
     room_name: RoomName,
     ended: watch::Receiver<Option<EndReason>>,
 }
 
-impl Life {
-    pub fn begin(ctx: &Context, at: &Attachment) -> Life {
+impl Termination {
+    pub fn begin(ctx: &Context, at: &Attachment) -> Termination {
         let Context { shard, leading, room_name, .. } = ctx.clone();
         let ended = leading.streams.join(at.session, at.room, at.attachment);
-        Life { shard, leading, room_name, ended }
+        Termination { shard, leading, room_name, ended }
     }
 
     /// Waits until the stream must end and returns the reason.
@@ -43,7 +43,7 @@ impl Life {
     }
 
     /// Runs `work` to completion. If the stream must end first, drops `work` and returns the reason.
-    pub async fn lasting<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Fault> {
+    pub async fn unless_terminated<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Fault> {
         tokio::select! {
             biased;
             fault = self.over() => Err(fault),

@@ -10,7 +10,7 @@ use crate::shard::{Shard, broken};
 
 /// A consumer that wants to lease items from a queue.
 #[derive(Debug, Clone)]
-pub struct Taker {
+pub struct LeaseCandidate {
     pub room: RoomUid,
     pub queue: QueueName,
     pub consumer: String,
@@ -21,7 +21,7 @@ pub struct Taker {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outlook {
+pub enum Availability {
     /// Items may be available. Also used for a missing queue, which the lease command creates or reports.
     Some {
         ready: u64,
@@ -33,33 +33,33 @@ pub enum Outlook {
     ConsumerIsFull,
 }
 
-impl Taker {
-    pub fn outlook(&self, shard: &Shard) -> Result<Outlook, Fault> {
+impl LeaseCandidate {
+    pub fn availability(&self, shard: &Shard) -> Result<Availability, Fault> {
         let (tables, group) = (shard.tables(), shard.group_id());
         let Some(view) = read::queue(&tables, group, self.room, &self.queue).map_err(broken)? else {
-            return Ok(Outlook::Some { ready: 0 });
+            return Ok(Availability::Some { ready: 0 });
         };
         if self.take {
             return Ok(match view.settings.state {
-                QueueState::Active if view.ready > 0 => Outlook::Some { ready: view.ready },
-                QueueState::Active if view.suspects > 0 => Outlook::OnlySuspects,
-                QueueState::Active | QueueState::Paused | QueueState::Closed => Outlook::Nothing,
+                QueueState::Active if view.ready > 0 => Availability::Some { ready: view.ready },
+                QueueState::Active if view.suspects > 0 => Availability::OnlySuspects,
+                QueueState::Active | QueueState::Paused | QueueState::Closed => Availability::Nothing,
             });
         }
         let bounds = [self.window, view.settings.max_in_flight_per_consumer];
         if let Some(bound) = bounds.into_iter().filter(|bound| *bound > 0).min() {
             let held = read::held_by(&tables, group, self.room, &self.queue, &self.consumer).map_err(broken)?;
             if held >= u64::from(bound) {
-                return Ok(Outlook::ConsumerIsFull);
+                return Ok(Availability::ConsumerIsFull);
             }
         }
         if !view.hands_out() {
-            return Ok(Outlook::Nothing);
+            return Ok(Availability::Nothing);
         }
         let suspects = if self.may_receive_suspect(shard, &view)? { view.suspects } else { 0 };
         Ok(match view.ready + suspects {
-            0 => Outlook::OnlySuspects,
-            ready => Outlook::Some { ready },
+            0 => Availability::OnlySuspects,
+            ready => Availability::Some { ready },
         })
     }
 
@@ -72,7 +72,7 @@ impl Taker {
     }
 
     /// Fails if the room was deleted. A waiter must check this, because no further wake-up would come.
-    pub fn room_is_there(&self, shard: &Shard) -> Result<(), Fault> {
+    pub fn check_room_exists(&self, shard: &Shard) -> Result<(), Fault> {
         let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
         revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))
     }

@@ -30,7 +30,7 @@ fn body(item: &v1::QueueItem) -> &str {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn items_are_listed_without_error_while_they_are_acknowledged() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let work = async {
         for _ in 0..100 {
             // An item with a priority has its own record, which a listing reads after it has found the item's number.
@@ -50,7 +50,7 @@ async fn items_are_listed_without_error_while_they_are_acknowledged() {
 
 #[tokio::test]
 async fn items_are_listed_by_state_in_order_and_in_pages() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let urgent = |body: &str| v1::NewItem { priority: 3, ..item(body) };
     let late = |ms, body: &str| v1::NewItem { delay: milliseconds(ms), ..item(body) };
     ada.send(batch(JOBS, vec![item("held 1"), item("held 2"), item("held 3")])).await.unwrap();
@@ -85,7 +85,7 @@ async fn items_are_listed_by_state_in_order_and_in_pages() {
 
 #[tokio::test]
 async fn listed_item_includes_all_its_send_options() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let late = v1::NewItem {
         content_type: "application/json".into(),
         headers: [("traceparent".to_owned(), "00-1-2-00".to_owned())].into(),
@@ -109,7 +109,7 @@ async fn listed_item_includes_all_its_send_options() {
 
 #[tokio::test]
 async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowledged() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the latest feature level", is_latest).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
@@ -133,7 +133,7 @@ async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowle
 
 #[tokio::test]
 async fn page_of_items_is_limited_in_bytes() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     for _ in 0..4 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(200 << 10)); 2])).await.unwrap();
     }
@@ -144,7 +144,7 @@ async fn page_of_items_is_limited_in_bytes() {
 
 #[tokio::test]
 async fn malformed_item_page_token_is_refused() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     for page_token in ["yesterday", "abc", "0g", "ä0", &"00".repeat(300)] {
         let request = v1::ListItemsRequest { parent: JOBS.into(), page_token: page_token.into(), ..Default::default() };
         assert_eq!(refusal(ada.look(request).await), ErrorReason::FieldInvalid, "{page_token}");
@@ -164,7 +164,7 @@ async fn malformed_item_page_token_is_refused() {
 
 #[tokio::test]
 async fn queue_stats_report_age_rates_and_consumers() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(JOBS, LONG, LONG_LEASE));
     waiting.settle(2, JOBS).await;

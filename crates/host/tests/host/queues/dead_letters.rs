@@ -9,14 +9,14 @@ use super::*;
 use crate::calls::{bodies, ids, refusal};
 
 /// Returns the attempt, consumer, kind and reason of each failed delivery.
-fn story(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
+fn delivery_history(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
     let told = |failure: &v1::FailedDelivery| failure.kind();
     dead.failures.iter().map(|failure| (failure.attempt, &*failure.consumer, told(failure), &*failure.reason)).collect()
 }
 
 #[tokio::test]
 async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let headers = [("colour".to_owned(), "green".to_owned())].into();
     let poison = v1::NewItem { headers, priority: 7, ..of_group("g", "poison") };
     ada.send(batch(JOBS, vec![item("first"), poison.clone()])).await.unwrap();
@@ -42,7 +42,7 @@ async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
         (2, "two", Kind::LeaseEnded, ""),
         (3, "three", Kind::Rejected, "no use"),
     ];
-    assert_eq!(story(letter), expected);
+    assert_eq!(delivery_history(letter), expected);
     let queue = ada.queue(JOBS).await.unwrap();
     assert_eq!((queue.size, queue.totals.unwrap().dead), (1, 1));
     assert_eq!(ada.stats(JOBS).await.unwrap().dead_count, 1);
@@ -50,7 +50,8 @@ async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
 
 #[tokio::test]
 async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
-    let settings = v1::QueueSettings { max_attempts: Some(2), dead_letter_queue: Some("grave".into()), ..plain() };
+    let settings =
+        v1::QueueSettings { max_attempts: Some(2), dead_letter_queue: Some("grave".into()), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     let grave = "rooms/lab/queues/grave";
     ada.send(batch(JOBS, vec![item("poison"), item("work")])).await.unwrap();
@@ -75,7 +76,7 @@ async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
 
 #[tokio::test]
 async fn dead_letter_lists_only_its_most_recent_failures() {
-    let settings = v1::QueueSettings { max_attempts: Some(12), ..plain() };
+    let settings = v1::QueueSettings { max_attempts: Some(12), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     for attempt in 1..=12 {
@@ -91,8 +92,8 @@ async fn dead_letter_lists_only_its_most_recent_failures() {
 
 #[tokio::test]
 async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
-    let (_cluster, ada) = with_queue(plain()).await;
-    ada.create_queue(OTHER, v1::QueueSettings { dead_letter_queue: Some("jobs.dead".into()), ..plain() })
+    let (_cluster, ada) = with_queue(default_settings()).await;
+    ada.create_queue(OTHER, v1::QueueSettings { dead_letter_queue: Some("jobs.dead".into()), ..default_settings() })
         .await
         .unwrap();
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
@@ -120,7 +121,7 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
 
 #[tokio::test]
 async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
-    let (_cluster, ada) = with_queue(plain()).await;
+    let (_cluster, ada) = with_queue(default_settings()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(DEAD, LONG, LONG_LEASE));
     waiting.settle(2, JOBS).await;
@@ -149,11 +150,11 @@ async fn waiting_letter(ada: &Caller) -> Vec<v1::Delivery> {
 
 #[tokio::test]
 async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let own = || Queues::Only(["jobs".parse().unwrap()].into());
     let rights = Rights { queues: QueueRights { send: own(), receive: own(), list: true }, ..Rights::default() };
     let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
-    let buried = |queue: &str| v1::QueueSettings { dead_letter_queue: Some(queue.into()), ..plain() };
+    let buried = |queue: &str| v1::QueueSettings { dead_letter_queue: Some(queue.into()), ..default_settings() };
     assert_eq!(refusal(guest.update_queue(JOBS, buried("other")).await), ErrorReason::ScopeMissing);
     let mut session = guest.begin("lab").await.unwrap();
     let update = v1::UpdateQueueRequest { name: JOBS.into(), settings: Some(buried("other")), ..Default::default() };

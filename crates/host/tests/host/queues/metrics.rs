@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::calls::{AckResult, refusal};
 
-const LOOK_PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Fetches the first host's metrics, as Prometheus does.
 async fn page(cluster: &Cluster) -> String {
@@ -36,7 +36,7 @@ async fn page_where(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String
             if names.map(|name| figures(&page, name)[shard]) == gauges {
                 return page;
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     timeout(PATIENCE, looks).await.expect("the gauges never came to this")
@@ -44,7 +44,7 @@ async fn page_where(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String
 
 #[tokio::test]
 async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
-    let (cluster, ada) = with_queue(plain()).await;
+    let (cluster, ada) = with_queue(default_settings()).await;
     let shard = usize::from(cluster.shard_of("lab").0);
     let known = |body| v1::NewItem { message_id: "known".into(), ..item(body) };
     ada.send(batch(JOBS, vec![item("a"), item("b"), item("c"), item("d"), known("e"), known("e again")]))

@@ -15,13 +15,13 @@ use tower::Service;
 
 /// Wraps a service so that a cancellation by the peer appears as a stream error.
 #[derive(Clone)]
-pub struct BrokenOff<S>(pub S);
+pub struct CancelAsError<S>(pub S);
 
-impl<S: NamedService> NamedService for BrokenOff<S> {
+impl<S: NamedService> NamedService for CancelAsError<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S: Service<Request<Body>>> Service<Request<Body>> for BrokenOff<S> {
+impl<S: Service<Request<Body>>> Service<Request<Body>> for CancelAsError<S> {
     type Response = S::Response;
     type Error = S::Error;
     type Future = S::Future;
@@ -31,12 +31,12 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for BrokenOff<S> {
     }
 
     fn call(&mut self, request: Request<Body>) -> S::Future {
-        self.0.call(request.map(|body| Body::new(body.map_err(told))))
+        self.0.call(request.map(|body| Body::new(body.map_err(cancelled_to_unavailable))))
     }
 }
 
 /// Maps CANCELLED to UNAVAILABLE, because tonic treats CANCELLED as a normal end of stream.
-fn told(status: Status) -> Status {
+fn cancelled_to_unavailable(status: Status) -> Status {
     match status.code() {
         Code::Cancelled => Status::unavailable("the peer has broken the stream off"),
         _ => status,
@@ -72,7 +72,7 @@ mod tests {
             let mut frames = Streaming::new_request(NoFrames, request.into_body(), None, None);
             Ok::<_, Status>(frames.next().await.map(|next| next.expect_err("an error").code()))
         });
-        BrokenOff(service).call(Request::new(body)).await.expect("never fails")
+        CancelAsError(service).call(Request::new(body)).await.expect("never fails")
     }
 
     #[tokio::test]
