@@ -5,7 +5,7 @@ use conclave_proto::items::check;
 use conclave_proto::status::ApiError;
 use conclave_proto::wire::Malformed;
 use conclave_proto::{time, v1};
-use conclave_room::read::{ItemPlace, ItemView};
+use conclave_room::read::{ItemStatus, ItemView};
 use conclave_room::{DeadLetter, DeadReason, DeliveredItem, Failure, FailureKind, ItemOptions, NotBefore};
 use conclave_types::Timestamp;
 use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY};
@@ -81,10 +81,10 @@ pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, M
 /// Converts a stored item and its state to the public API message for browsing a queue.
 pub fn queue_item(view: ItemView) -> Result<v1::QueueItem, Malformed> {
     let state = match view.place {
-        ItemPlace::Ready => v1::ItemState::Ready,
-        ItemPlace::InFlight => v1::ItemState::Leased,
-        ItemPlace::Delayed => v1::ItemState::Delayed,
-        ItemPlace::Grouped => v1::ItemState::Grouped,
+        ItemStatus::Ready => v1::ItemState::Ready,
+        ItemStatus::InFlight => v1::ItemState::Leased,
+        ItemStatus::Delayed => v1::ItemState::Delayed,
+        ItemStatus::Grouped => v1::ItemState::Grouped,
     };
     let content = v1::NewItem::decode(view.item).map_err(|_| Malformed("a stored item is not readable"))?;
     let (consumer, lease_end) = view.held.unzip();

@@ -33,14 +33,14 @@ impl Command {
         let (Origin::Session(frame), Origin::Session(next_frame)) = (&mut self.origin, &next.origin) else {
             return Some(next);
         };
-        let follows = frame.sequence.0.checked_add(self.operation.plain_sends() as u64) == Some(next_frame.sequence.0)
+        let follows = frame.sequence.0.checked_add(self.operation.simple_send_count() as u64) == Some(next_frame.sequence.0)
             // All merged frames use the last frame's `acknowledged`, so that value must not cover a merged frame.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
             && next_frame.session == frame.session
             && next_frame.room == frame.room
             && next_frame.attachment == frame.attachment
             && next_frame.owner == frame.owner;
-        if !follows || !self.operation.sends_as(&next.operation) {
+        if !follows || !self.operation.can_merge_send(&next.operation) {
             return Some(next);
         }
         frame.acknowledged = next_frame.acknowledged;
@@ -121,7 +121,7 @@ pub struct SessionFrame {
 impl Operation {
     /// Returns the number of frames that this operation represents if each sends one item without options, and
     /// otherwise 0.
-    fn plain_sends(&self) -> usize {
+    fn simple_send_count(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
                 usize::from(items.len() == 1 && options.is_empty())
@@ -133,7 +133,7 @@ impl Operation {
 
     /// True if this operation and `next` send single items without options, with the same room, queue, `create` flag
     /// and sender.
-    fn sends_as(&self, next: &Operation) -> bool {
+    fn can_merge_send(&self, next: &Operation) -> bool {
         let (
             Operation::SendItems(SendItems { room, queue, create, sender, .. })
             | Operation::SendRun(SendRun { room, queue, create, sender, .. }),
@@ -142,7 +142,9 @@ impl Operation {
         else {
             return false;
         };
-        self.plain_sends() > 0 && next.plain_sends() == 1 && (room, queue, create, sender) == (in_room, to, made, by)
+        self.simple_send_count() > 0
+            && next.simple_send_count() == 1
+            && (room, queue, create, sender) == (in_room, to, made, by)
     }
 }
 

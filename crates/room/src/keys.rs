@@ -87,7 +87,7 @@ pub(crate) enum Tag {
     Header = 0x00,
     Labels = 0x01,
     Session = 0x10,
-    KeptOutcomes = 0x14,
+    StoredOutcomes = 0x14,
     DocumentHeader = 0x20,
     DocumentVersion = 0x21,
     DocumentClock = 0x23,
@@ -204,8 +204,8 @@ impl Keys {
     }
 
     /// Returns the key of a session's stored outcomes from one log entry. `first` is their lowest sequence number.
-    pub fn kept_outcomes(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
-        let mut key = self.room(room, Tag::KeptOutcomes, 24);
+    pub fn stored_outcomes(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
+        let mut key = self.room(room, Tag::StoredOutcomes, 24);
         key.extend_from_slice(&session.0);
         key.extend_from_slice(&first.to_be_bytes());
         key
@@ -250,7 +250,7 @@ impl Keys {
 }
 
 /// Returns the smallest key greater than `key`. Unlike incrementing a revision in the key, this cannot overflow.
-pub(crate) fn behind(mut key: Vec<u8>) -> Vec<u8> {
+pub(crate) fn key_after(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }

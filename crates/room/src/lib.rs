@@ -38,8 +38,8 @@ pub(crate) mod cache;
 pub(crate) mod overlay;
 
 pub(crate) mod codec;
-pub(crate) mod kept_outcome;
 pub(crate) mod keys;
+pub(crate) mod stored_outcome;
 pub mod tables;
 
 #[cfg(test)]

@@ -28,21 +28,22 @@
 pub(crate) mod ack;
 pub(crate) mod acked;
 pub(crate) mod backlog;
-pub(crate) mod bury;
 pub(crate) mod cancel;
-pub(crate) mod carry;
 pub(crate) mod configure;
 pub(crate) mod consumer;
+pub(crate) mod dead_letter;
 pub(crate) mod deduplication;
 pub(crate) mod delete;
+pub(crate) mod delivery_history;
 pub(crate) mod expire;
 pub(crate) mod extend;
-pub(crate) mod give_back;
 pub(crate) mod header;
 pub(crate) mod item;
 pub(crate) mod item_ranges;
 pub(crate) mod lease;
 pub(crate) mod lost_lease;
+pub(crate) mod move_items;
+pub(crate) mod nack;
 pub(crate) mod pack;
 pub(crate) mod packed;
 pub(crate) mod place;
@@ -50,7 +51,6 @@ pub(crate) mod purge;
 pub(crate) mod record_stream_event;
 pub(crate) mod send;
 pub(crate) mod settings;
-pub(crate) mod story;
 pub(crate) mod suspects;
 
 use conclave_types::limits::MAX_QUEUES_PER_ROOM;
@@ -65,15 +65,15 @@ use crate::{Effect, Refusal, TableError};
 
 pub(crate) use acked::{AckedBlock, block_of};
 pub use backlog::Backlog;
+pub(crate) use delivery_history::DeliveryHistory;
+pub use delivery_history::{DeadLetter, DeadReason, Failure, FailureKind};
 pub(crate) use header::QueueHeader;
+pub(crate) use header::QueueStatus;
 pub use header::QueueTotals;
-pub(crate) use header::Standing;
 pub(crate) use item::{InFlight, Item, LossMark};
 pub(crate) use pack::{OpenPack, Pack};
 pub(crate) use packed::Packed;
 pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
-pub(crate) use story::Past;
-pub use story::{DeadLetter, DeadReason, Failure, FailureKind};
 
 /// Maximum number of deleted queues that a room still tracks, each for ten minutes or longer. Each keeps its header,
 /// and each deletion is reported to a reconnecting watcher.
@@ -153,7 +153,7 @@ impl Queue {
     }
 
     /// True if the queue is active and has an item to deliver.
-    pub fn hands_out(&self) -> bool {
+    pub fn can_deliver(&self) -> bool {
         let has_some = self.header.ready() > 0 || !self.header.suspects.is_empty();
         self.header.settings.state == QueueState::Active && has_some
     }
@@ -178,19 +178,19 @@ impl Queue {
             state.set_queue_number(self.room, self.header.name.clone(), Some(self.number));
             if let Some(mut room) = state.room(self.room)? {
                 room.queues = self.number.0;
-                room.live_queues += u32::from(self.header.standing == Standing::Counted);
+                room.live_queues += u32::from(self.header.standing == QueueStatus::Counted);
                 state.set_room(self.room, Some(room));
             }
         }
         state.queue_changed(self.room, self.number);
-        self.store_unseen(state);
+        self.store_without_revision(state);
         Ok(())
     }
 
     /// Stores changes that are invisible to participants, without creating a revision.
-    pub fn store_unseen(mut self, state: &mut State<'_>) {
+    pub fn store_without_revision(mut self, state: &mut State<'_>) {
         self.close_pack(state);
-        if self.wakes && self.hands_out() {
+        if self.wakes && self.can_deliver() {
             state.emit(Effect::QueueReady { room: self.room, queue: self.header.name.clone() });
         }
         let is_gone = self.is_forgotten();
@@ -199,7 +199,7 @@ impl Queue {
 
     /// True if the queue is deleted and has no pending timers, so its header can be removed.
     pub fn is_forgotten(&self) -> bool {
-        self.header.standing == Standing::Deleted && self.header.timers.iter().all(Option::is_none)
+        self.header.standing == QueueStatus::Deleted && self.header.timers.iter().all(Option::is_none)
     }
 
     /// Schedules the timer to fire at `at`, unless it is already set to fire earlier.
@@ -215,7 +215,7 @@ impl Queue {
     }
 
     /// Cancels one of the queue's timers.
-    pub fn forget_timer(&mut self, state: &mut State<'_>, timer: QueueTimer) {
+    pub fn cancel_timer(&mut self, state: &mut State<'_>, timer: QueueTimer) {
         if let Some(scheduled) = self.header.timer(timer).take() {
             state.unschedule(scheduled, &Due::Queue(timer, self.room, self.number));
         }

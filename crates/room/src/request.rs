@@ -9,15 +9,15 @@ use conclave_types::{DocumentPath, ParticipantName, ProjectId, RoomUid, Timestam
 
 use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer};
-use crate::kept_outcome;
 use crate::keys::{Due, Keys};
 use crate::operation::PUSH_KIND;
 use crate::state::{State, load};
+use crate::stored_outcome;
 use crate::transaction::Target;
 use crate::{Operation, Outcome, Refusal, TableError, TableReads, Tables};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct KeptRequest {
+struct StoredRequest {
     target: StoredTarget,
     outcome: Bytes,
 }
@@ -51,7 +51,7 @@ impl StoredTarget {
     }
 }
 
-impl Record for KeptRequest {
+impl Record for StoredRequest {
     const NAME: &'static str = "kept request";
     /// Version 2 added the name of the request's target.
     const VERSION: u8 = 2;
@@ -67,7 +67,7 @@ impl Record for KeptRequest {
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (kind, slot, room, name) = (reader.u8()?, reader.varint()?, reader.varint()?, reader.bytes()?);
         let target = StoredTarget { kind, slot, room, name };
-        Ok(KeptRequest { target, outcome: reader.rest() })
+        Ok(StoredRequest { target, outcome: reader.rest() })
     }
 }
 
@@ -81,15 +81,15 @@ pub(crate) fn run(
     let Some(target) = StoredTarget::of(&operation) else { return operation.transact(state) };
     let id = Keys::request_id(project, participant, request_id);
     let key = state.keys.request(&id);
-    if let Some(kept) = load::<KeptRequest>(&state.overlay, &key)? {
+    if let Some(kept) = load::<StoredRequest>(&state.overlay, &key)? {
         return if kept.target == target {
-            kept_outcome::decode(kept.outcome)
+            stored_outcome::decode(kept.outcome)
         } else {
             Ok(Outcome::Refused(Refusal::RequestIdReused))
         };
     }
     let outcome = operation.transact(state)?;
-    state.overlay.put(key, KeptRequest { target, outcome: kept_outcome::encode(&outcome)? }.encode());
+    state.overlay.put(key, StoredRequest { target, outcome: stored_outcome::encode(&outcome)? }.encode());
     state.schedule(state.clock().plus_ms(REQUEST_ID_EXPIRY_MS), &Due::Request(id));
     Ok(outcome)
 }
@@ -102,11 +102,11 @@ pub(crate) fn push_outcome(
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Option<Outcome>, TableError> {
-    let Some(kept) = load::<KeptRequest>(reads, &keys.request(id))? else { return Ok(None) };
+    let Some(kept) = load::<StoredRequest>(reads, &keys.request(id))? else { return Ok(None) };
     if Some(kept.target) != StoredTarget::new(PUSH_KIND, Target::Child(room, path.as_bytes())) {
         return Ok(Some(Outcome::Refused(Refusal::RequestIdReused)));
     }
-    kept_outcome::decode(kept.outcome).map(Some)
+    stored_outcome::decode(kept.outcome).map(Some)
 }
 
 /// Deletes the stored outcome of an expired request id.
@@ -122,11 +122,11 @@ mod tests {
 
     #[test]
     fn record_encoding_is_stable() {
-        let kept = KeptRequest {
+        let kept = StoredRequest {
             target: StoredTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
             outcome: Bytes::from_static(&[3, 1]),
         };
         assert_eq!(&kept.encode()[..], [2, 4, 5, 6, 1, b'q', 3, 1]);
-        assert_eq!(KeptRequest::decode(kept.encode()), Ok(kept));
+        assert_eq!(StoredRequest::decode(kept.encode()), Ok(kept));
     }
 }

@@ -29,11 +29,11 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{SessionFrame, TableError, Tables};
 
-pub(crate) use kept::{KeptRange, OpenOutcomes};
+pub(crate) use kept::{OpenOutcomes, OutcomeRange};
 
 /// Number of stored outcomes above which the oldest are dropped as if acknowledged. The host admits half as many
 /// unacknowledged frames. The other half is slack for outcomes that share a key with the oldest.
-const MAX_KEPT_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
+const MAX_STORED_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
@@ -52,7 +52,7 @@ pub(crate) struct SessionRecord {
     /// Deadline of the session's due entry. New frames do not move the entry. If it fires too early, it is rescheduled.
     pub due: Timestamp,
     /// Sequence ranges of the stored outcomes, one per key, oldest first.
-    pub kept: Vec<KeptRange>,
+    pub kept: Vec<OutcomeRange>,
 }
 
 impl SessionRecord {
@@ -92,7 +92,7 @@ impl SessionRecord {
 
     /// Keeps the record bounded even if the client never acknowledges.
     fn bound(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId) {
-        while self.kept.iter().map(|range| u64::from(range.count)).sum::<u64>() > MAX_KEPT_OUTCOMES {
+        while self.kept.iter().map(|range| u64::from(range.count)).sum::<u64>() > MAX_STORED_OUTCOMES {
             self.acknowledged = self.acknowledged.max(self.kept[0].last);
             self.drop_oldest(state, room, session, 1);
         }
@@ -100,7 +100,7 @@ impl SessionRecord {
 
     fn drop_oldest(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, count: usize) {
         for range in self.kept.drain(..count) {
-            state.overlay.delete(state.keys.kept_outcomes(room, session, range.first.0));
+            state.overlay.delete(state.keys.stored_outcomes(room, session, range.first.0));
         }
     }
 }
@@ -136,7 +136,7 @@ impl Record for SessionRecord {
         };
         while !reader.is_at_end() {
             let (first, last, count) = (reader.sequence()?, reader.sequence()?, reader.u32()?);
-            record.kept.push(KeptRange { first, last, count });
+            record.kept.push(OutcomeRange { first, last, count });
         }
         Ok(record)
     }
@@ -156,7 +156,7 @@ mod tests {
             acknowledged: Sequence(3),
             active: Timestamp(4),
             due: Timestamp(5),
-            kept: vec![KeptRange { first: Sequence(6), last: Sequence(8), count: 2 }],
+            kept: vec![OutcomeRange { first: Sequence(6), last: Sequence(8), count: 2 }],
         };
         assert_eq!(&record.encode()[..], b"\x01\x03ann\x02\x01\x02\x03\x04\x05\x06\x08\x02");
         assert_eq!(SessionRecord::decode(record.encode()), Ok(record));

@@ -16,7 +16,7 @@ use conclave_types::{FeatureLevel, GroupId, ParticipantName, Revision, RoomUid, 
 use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
 use crate::overlay::Overlay;
-use crate::queue::{QueueHeader, Standing};
+use crate::queue::{QueueHeader, QueueStatus};
 use crate::session::OpenOutcomes;
 use crate::{Change, ChangeKind, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
 
@@ -93,8 +93,10 @@ impl<'a> State<'a> {
                 let (ready, changed) = (header.ready(), header.changed);
                 let QueueHeader { name: queue, leased, standing, .. } = header;
                 let kind = match standing {
-                    Standing::Counted | Standing::Beside => ChangeKind::QueueChanged { queue, ready, leased },
-                    Standing::Deleted => ChangeKind::QueueDeleted { queue },
+                    QueueStatus::Counted | QueueStatus::DeadLetterQueue => {
+                        ChangeKind::QueueChanged { queue, ready, leased }
+                    }
+                    QueueStatus::Deleted => ChangeKind::QueueDeleted { queue },
                 };
                 changes.push(self.change(room, changed, actor, kind));
             }
@@ -132,7 +134,7 @@ impl<'a> State<'a> {
     }
 
     /// Begins work that cannot be refused, so no savepoint is opened.
-    pub fn begin_kept(&mut self) {
+    pub fn begin_without_savepoint(&mut self) {
         self.effects.drop_command();
     }
 
@@ -149,7 +151,7 @@ impl<'a> State<'a> {
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
-                overlay.put(keys.kept_outcomes(room, session, open.first().0), open.encode());
+                overlay.put(keys.stored_outcomes(room, session, open.first().0), open.encode());
                 record.kept.push(open.range());
                 records.sessions.set((room, session), Some(record));
             }

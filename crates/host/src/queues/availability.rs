@@ -53,7 +53,7 @@ impl LeaseCandidate {
                 return Ok(Availability::ConsumerIsFull);
             }
         }
-        if !view.hands_out() {
+        if !view.can_deliver() {
             return Ok(Availability::Nothing);
         }
         let suspects = if self.may_receive_suspect(shard, &view)? { view.suspects } else { 0 };

@@ -3,7 +3,7 @@
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as ToldOverflow, State as ToldState};
-use conclave_room::read::{self, ConsumerView, ItemPlace, ItemView, QueueStats};
+use conclave_room::read::{self, ConsumerView, ItemStatus, ItemView, QueueStats};
 use conclave_room::{Overflow, QueueSettings, QueueState, QueueTotals, QueueView, Refusal};
 use conclave_room_wire::items;
 use conclave_room_wire::refusal::refused;
@@ -97,10 +97,10 @@ pub async fn list_items(
     request: v1::ListItemsRequest,
 ) -> Result<v1::ListItemsResponse, Fault> {
     let place = match v1::ItemState::try_from(request.state) {
-        Ok(v1::ItemState::Unspecified | v1::ItemState::Ready) => ItemPlace::Ready,
-        Ok(v1::ItemState::Leased) => ItemPlace::InFlight,
-        Ok(v1::ItemState::Delayed) => ItemPlace::Delayed,
-        Ok(v1::ItemState::Grouped) => ItemPlace::Grouped,
+        Ok(v1::ItemState::Unspecified | v1::ItemState::Ready) => ItemStatus::Ready,
+        Ok(v1::ItemState::Leased) => ItemStatus::InFlight,
+        Ok(v1::ItemState::Delayed) => ItemStatus::Delayed,
+        Ok(v1::ItemState::Grouped) => ItemStatus::Grouped,
         Err(_) => return Err(Fault::field_invalid("state", "is none that this version knows")),
     };
     let size = fields::page_size(request.page_size)?;

@@ -23,13 +23,13 @@ use conclave_types::{
 };
 
 use super::{DecodeBatchError, Decoded, level_of, rare, room_uid, schema_of, slot, unknown};
-use again::Before;
+use again::PreviousCommands;
 
 pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
     let mut decoder = Decoder {
         entry,
         commands: Vec::with_capacity(EXPECTED_COMMANDS),
-        before: Before::default(),
+        before: PreviousCommands::default(),
         participant: None,
         project: None,
         queue: None,
@@ -61,7 +61,7 @@ struct Decoder<'a> {
     /// Commands decoded so far.
     commands: Vec<Command>,
     /// Indices of the earlier commands whose fields a later command may reuse.
-    before: Before,
+    before: PreviousCommands,
     participant: Option<ParticipantName>,
     project: Option<ProjectId>,
     queue: Option<QueueName>,
@@ -284,23 +284,23 @@ impl Decoder<'_> {
     }
 
     fn participant(&mut self, text: &str) -> Decoded<ParticipantName> {
-        remembered(&mut self.participant, text, ParticipantName::as_str)
+        parse_cached(&mut self.participant, text, ParticipantName::as_str)
     }
 
     fn project(&mut self, text: &str) -> Decoded<ProjectId> {
-        remembered(&mut self.project, text, ProjectId::as_str)
+        parse_cached(&mut self.project, text, ProjectId::as_str)
     }
 
     fn queue(&mut self, text: &str) -> Decoded<QueueName> {
-        remembered(&mut self.queue, text, QueueName::as_str)
+        parse_cached(&mut self.queue, text, QueueName::as_str)
     }
 
     fn document(&mut self, text: &str) -> Decoded<DocumentPath> {
-        remembered(&mut self.document, text, DocumentPath::as_str)
+        parse_cached(&mut self.document, text, DocumentPath::as_str)
     }
 }
 
-fn remembered<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
+fn parse_cached<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
 where
     N: Clone + FromStr<Err = NameError>,
 {

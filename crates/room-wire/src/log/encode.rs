@@ -15,12 +15,12 @@ use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid, UpdateCloc
 use prost::encoding::{encode_varint, encoded_len_varint};
 
 use super::{rare, schema_of};
-use again::Before;
+use again::PreviousCommands;
 
 pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
     uint(out, 1, u64::from(schema_of(stamp.level)));
     uint(out, 2, stamp.time.0);
-    let mut before = Before::default();
+    let mut before = PreviousCommands::default();
     for command in commands {
         nested(out, 3, expected_bytes(command), |out| {
             if !before.origin_again(out, &command.origin) {

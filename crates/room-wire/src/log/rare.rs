@@ -42,7 +42,7 @@ macro_rules! rare_operations {
 
         pub(super) fn decode(field: u32, body: &[u8]) -> Decoded<Operation> {
             match field {
-                $($field => $name::from_message(strictly(concat!(stringify!($name), "Operation"), body)?).map(Into::into),)*
+                $($field => $name::from_message(decode_strictly(concat!(stringify!($name), "Operation"), body)?).map(Into::into),)*
                 _ => Err(unknown("Command", field)),
             }
         }
@@ -64,7 +64,7 @@ rare_operations! {
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.
-fn strictly<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
+fn decode_strictly<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
     let message = M::decode(body).map_err(|_| Malformed("an operation is not the message of its field"))?;
     if message.encoded_len() == body.len() {
         return Ok(message);

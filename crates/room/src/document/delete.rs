@@ -94,16 +94,16 @@ pub(crate) fn forget_clocks(
 
     let (clocks, versions) = (state.keys.document_clocks(room, document), state.keys.document_versions(room, document));
     let most = budget.left().min(STEP_KEYS);
-    let mut doomed = Vec::new();
+    let mut to_delete = Vec::new();
     let pairs =
         state.overlay.scan(&clocks.start, &clocks.end).chain(state.overlay.scan(&versions.start, &versions.end));
     for pair in pairs.take(most + 1) {
-        doomed.push(pair?.0);
+        to_delete.push(pair?.0);
     }
-    let is_last = doomed.len() <= most;
-    doomed.truncate(most);
-    budget.spend(doomed.len().max(1));
-    doomed.into_iter().for_each(|key| state.overlay.delete(key.into()));
+    let is_last = to_delete.len() <= most;
+    to_delete.truncate(most);
+    budget.spend(to_delete.len().max(1));
+    to_delete.into_iter().for_each(|key| state.overlay.delete(key.into()));
     if is_last {
         state.overlay.delete(record);
     } else {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{DocumentNumber, DocumentPath, ProjectId, Revision, RoomName, RoomUid, Slot, YjsClient};
 
-use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, behind, escape, parse_last, take};
+use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, escape, key_after, parse_last, take};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -29,7 +29,7 @@ impl Keys {
 
     /// Returns the key range of the documents formerly at `path`, starting at number `from`.
     pub fn former_documents(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
-        self.former_document(names, path, from)..behind(self.former_document(names, path, u64::MAX))
+        self.former_document(names, path, from)..key_after(self.former_document(names, path, u64::MAX))
     }
 
     /// Returns the key of the summary of former documents for a room name.
@@ -47,7 +47,7 @@ impl Keys {
 
     /// Returns the key range of the departure records, starting at number `from`.
     pub fn departures_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
-        self.departure(names, from)..behind(self.departure(names, u64::MAX))
+        self.departure(names, from)..key_after(self.departure(names, u64::MAX))
     }
 
     pub fn document_directory(&self, room: RoomUid, path: &DocumentPath) -> Vec<u8> {
@@ -113,7 +113,7 @@ impl Keys {
 
     pub fn document_versions(&self, room: RoomUid, document: DocumentNumber) -> Range<Vec<u8>> {
         self.document(room, Tag::DocumentVersion, document, 0)
-            ..behind(self.document_version(room, document, Revision(u64::MAX)))
+            ..key_after(self.document_version(room, document, Revision(u64::MAX)))
     }
 
     pub fn dropped_document(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
@@ -130,7 +130,7 @@ impl Keys {
 
     /// Returns the key range of the document path changes with revisions above `after`.
     pub fn document_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        behind(self.document_change(room, after))..self.all_of(room, Tag::DocumentChange).end
+        key_after(self.document_change(room, after))..self.all_of(room, Tag::DocumentChange).end
     }
 
     pub(super) fn by_revision(&self, room: RoomUid, tag: Tag, revision: Revision) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{DocumentNumber, Revision, RoomNumber, RoomUid, Slot};
 
-use super::{CLASS_LOCAL, Keys, behind, take};
+use super::{CLASS_LOCAL, Keys, key_after, take};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -15,7 +15,7 @@ enum LocalKind {
     Header = 0,
     BaseChunk = 1,
     Update = 2,
-    PastChunk = 3,
+    ArchiveChunk = 3,
 }
 
 impl Keys {
@@ -62,12 +62,12 @@ impl Keys {
 
     /// Returns the key range of a document's updates with revisions above `after`.
     pub fn updates_after(&self, room: RoomUid, document: DocumentNumber, after: Revision) -> Range<Vec<u8>> {
-        behind(self.update(room, document, after))..self.local(room, document, LocalKind::PastChunk as u8)
+        key_after(self.update(room, document, after))..self.local(room, document, LocalKind::ArchiveChunk as u8)
     }
 
     /// Returns the key of one chunk of the version archive written when the document was compacted up to `upto`.
-    pub fn past_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
-        let mut key = self.local(room, document, LocalKind::PastChunk as u8);
+    pub fn archive_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
+        let mut key = self.local(room, document, LocalKind::ArchiveChunk as u8);
         key.extend_from_slice(&upto.0.to_be_bytes());
         key.extend_from_slice(&index.to_be_bytes());
         key
@@ -75,16 +75,16 @@ impl Keys {
 
     /// Returns the key range of all chunks of the version archive for `upto`.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
-        self.past_chunk(room, document, upto, 0)..behind(self.past_chunk(room, document, upto, u32::MAX))
+        self.archive_chunk(room, document, upto, 0)..key_after(self.archive_chunk(room, document, upto, u32::MAX))
     }
 
     /// Returns the key range of the version archives written by document compactions past `revision`, oldest first.
-    pub fn pasts_beyond(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Range<Vec<u8>> {
-        behind(self.past_chunk(room, document, revision, u32::MAX))..self.local_document_end(room, document)
+    pub fn archives_after(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Range<Vec<u8>> {
+        key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end(room, document)
     }
 
-    /// Parses the revision from a key of [`Self::pasts_beyond`].
-    pub fn parse_past(key: &[u8]) -> Result<Revision, TableError> {
+    /// Parses the revision from a key of [`Self::archives_after`].
+    pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;
         Ok(Revision(u64::from_be_bytes(*upto)))

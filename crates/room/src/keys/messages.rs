@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{Revision, RoomUid};
 
-use super::{Keys, Tag, behind};
+use super::{Keys, Tag, key_after};
 
 impl Keys {
     pub fn message_log(&self, room: RoomUid) -> Vec<u8> {
@@ -17,6 +17,6 @@ impl Keys {
 
     /// Returns the key range of the messages with revisions above `after`.
     pub fn messages_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        behind(self.message(room, after))..self.all_of(room, Tag::Message).end
+        key_after(self.message(room, after))..self.all_of(room, Tag::Message).end
     }
 }

@@ -132,7 +132,7 @@ proptest! {
             KEYS.document_changes(room), KEYS.dropped_document(room, document), KEYS.message_log(room),
             KEYS.document_version(room, document, revision),
             KEYS.message(room, revision),
-            KEYS.room_labels(room), KEYS.session(room, session), KEYS.kept_outcomes(room, session, item),
+            KEYS.room_labels(room), KEYS.session(room, session), KEYS.stored_outcomes(room, session, item),
             KEYS.queue_directory(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
             KEYS.ready(room, queue, 9, item), KEYS.in_flight(room, queue, item), KEYS.acked(room, queue, item),
             KEYS.delayed(room, queue, Timestamp(item), item), KEYS.delayed_until(room, queue, item),
@@ -177,7 +177,7 @@ proptest! {
         let range = KEYS.local_document(room, document)..KEYS.local_document_end(room, document);
         let keys = |document| [
             KEYS.local_header(room, document), KEYS.base_chunk(room, document, index),
-            KEYS.update(room, document, Revision(at)), KEYS.past_chunk(room, document, Revision(at), index),
+            KEYS.update(room, document, Revision(at)), KEYS.archive_chunk(room, document, Revision(at), index),
         ];
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), document == other);
@@ -215,11 +215,11 @@ proptest! {
     #[test]
     fn version_archive_is_found_from_any_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
         let (document, a, b) = (DocumentNumber(number), Revision(a), Revision(b));
-        let chunk = KEYS.past_chunk(room, document, a, index);
-        prop_assert_eq!(Keys::parse_past(&chunk).unwrap(), a);
+        let chunk = KEYS.archive_chunk(room, document, a, index);
+        prop_assert_eq!(Keys::parse_archive_revision(&chunk).unwrap(), a);
         prop_assert_eq!(KEYS.past(room, document, b).contains(&chunk), a == b);
-        prop_assert_eq!(KEYS.pasts_beyond(room, document, b).contains(&chunk), a > b);
-        prop_assert_eq!(chunk.cmp(&KEYS.past_chunk(room, document, b, index)), a.cmp(&b));
+        prop_assert_eq!(KEYS.archives_after(room, document, b).contains(&chunk), a > b);
+        prop_assert_eq!(chunk.cmp(&KEYS.archive_chunk(room, document, b, index)), a.cmp(&b));
     }
 
     #[test]
@@ -291,7 +291,7 @@ fn key_encoding_is_stable() {
     assert_eq!(KEYS.local_header(room, document), local(&[0]));
     assert_eq!(KEYS.base_chunk(room, document, 6), local(&[1, 0, 0, 0, 6]));
     assert_eq!(KEYS.update(room, document, Revision(6)), local(&[2, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.past_chunk(room, document, Revision(6), 7), local(&[3, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 7]));
+    assert_eq!(KEYS.archive_chunk(room, document, Revision(6), 7), local(&[3, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 7]));
     let at =
         |kind, rest: &[u8]| [&[0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, kind][..], rest].concat();
     for (timer, kind) in QueueTimer::ALL.into_iter().zip([1, 2, 8, 9, 10]) {

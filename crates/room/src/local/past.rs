@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A version is read from the preceding base plus the updates up to the version. Both are available until a newer base
-//! is written. At that point they are copied into one archive ([`Past`]) for all versions between the two bases. If
+//! is written. At that point they are copied into one archive ([`VersionArchive`]) for all versions between the two bases. If
 //! there is no such version, no archive is written. So storage grows with the amount of editing, not with the number of
 //! versions, and archiving never has to parse a document.
 //!
@@ -25,12 +25,12 @@ use crate::{TableError, TableReads, Writes};
 
 /// Version archive: an old base and the updates after that base.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Past {
+pub(crate) struct VersionArchive {
     pub base: Option<Bytes>,
     pub updates: Vec<(Revision, Bytes)>,
 }
 
-impl Record for Past {
+impl Record for VersionArchive {
     const NAME: &'static str = "past of a document";
 
     fn write(&self, writer: &mut Writer) {
@@ -48,7 +48,7 @@ impl Record for Past {
         while !reader.is_at_end() {
             updates.push((reader.revision()?, reader.bytes()?));
         }
-        Ok(Past { base, updates })
+        Ok(VersionArchive { base, updates })
     }
 
     fn expected_bytes(&self) -> usize {
@@ -72,7 +72,7 @@ pub(super) fn keep(
     let Some((last, _)) = known.iter().rev().find(|(version, _)| (from..upto).contains(version)) else {
         return Ok(Writes::new());
     };
-    let mut past = Past { base: document_base(reads, keys.group(), room, number)?, updates: Vec::new() };
+    let mut past = VersionArchive { base: document_base(reads, keys.group(), room, number)?, updates: Vec::new() };
     let range = keys.updates_after(room, number, from);
     for pair in reads.scan(&range.start, &range.end) {
         let (key, value) = pair?;
@@ -85,7 +85,7 @@ pub(super) fn keep(
     let bytes = past.encode();
     let chunks = (0..).zip(bytes.chunks(CHUNK_BYTES));
     Ok(chunks
-        .map(|(index, chunk)| (keys.past_chunk(room, number, upto, index), Some(bytes.slice_ref(chunk))))
+        .map(|(index, chunk)| (keys.archive_chunk(room, number, upto, index), Some(bytes.slice_ref(chunk))))
         .collect())
 }
 
@@ -96,16 +96,16 @@ pub(crate) fn past(
     room: RoomUid,
     number: DocumentNumber,
     version: Revision,
-) -> Result<Past, TableError> {
-    let beyond = keys.pasts_beyond(room, number, version);
+) -> Result<VersionArchive, TableError> {
+    let beyond = keys.archives_after(room, number, version);
     let first = reads.scan(&beyond.start, &beyond.end).next().transpose()?;
-    let (first, _) = first.ok_or_else(|| damaged(Past::NAME, "missing for a version"))?;
-    let range = keys.past(room, number, Keys::parse_past(&first)?);
+    let (first, _) = first.ok_or_else(|| damaged(VersionArchive::NAME, "missing for a version"))?;
+    let range = keys.past(room, number, Keys::parse_archive_revision(&first)?);
     let mut bytes = BytesMut::new();
     for pair in reads.scan(&range.start, &range.end) {
         bytes.extend_from_slice(&pair?.1);
     }
-    Past::decode(bytes.freeze())
+    VersionArchive::decode(bytes.freeze())
 }
 
 /// Deletes archives that no version needs, until `writes` has `limit` entries. Returns true if all archives were
@@ -120,9 +120,9 @@ pub(super) fn sweep(
 ) -> Result<bool, TableError> {
     let mut before = Revision(0);
     loop {
-        let beyond = keys.pasts_beyond(room, number, before);
+        let beyond = keys.archives_after(room, number, before);
         let Some((first, _)) = reads.scan(&beyond.start, &beyond.end).next().transpose()? else { return Ok(true) };
-        let upto = Keys::parse_past(&first)?;
+        let upto = Keys::parse_archive_revision(&first)?;
         let (from, to) = (keys.document_version(room, number, before), keys.document_version(room, number, upto));
         if reads.scan(&from, &to).next().transpose()?.is_none() {
             let range = keys.past(room, number, upto);
@@ -143,11 +143,13 @@ mod tests {
 
     #[test]
     fn record_encoding_is_stable() {
-        let past =
-            Past { base: Some("ab".into()), updates: vec![(Revision(300), "c".into()), (Revision(301), "".into())] };
+        let past = VersionArchive {
+            base: Some("ab".into()),
+            updates: vec![(Revision(300), "c".into()), (Revision(301), "".into())],
+        };
         assert_eq!(&past.encode()[..], b"\x01\x01\x02ab\xac\x02\x01c\xad\x02\x00");
-        assert_eq!(Past::decode(past.encode()), Ok(past));
-        assert_eq!(&Past::default().encode()[..], [1, 0]);
-        assert_eq!(Past::decode(Past::default().encode()), Ok(Past::default()));
+        assert_eq!(VersionArchive::decode(past.encode()), Ok(past));
+        assert_eq!(&VersionArchive::default().encode()[..], [1, 0]);
+        assert_eq!(VersionArchive::decode(VersionArchive::default().encode()), Ok(VersionArchive::default()));
     }
 }

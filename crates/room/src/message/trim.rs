@@ -27,9 +27,9 @@ pub(crate) fn trim(
     if log.due != Some(deadline) {
         return Err(damaged("due index", "a message log is due at another time"));
     }
-    let doomed = next_step(state, room, &mut log, budget.left().min(STEP_MESSAGES))?;
-    budget.spend(doomed.len().max(1));
-    doomed.into_iter().for_each(|key| state.overlay.delete(key));
+    let to_delete = next_step(state, room, &mut log, budget.left().min(STEP_MESSAGES))?;
+    budget.spend(to_delete.len().max(1));
+    to_delete.into_iter().for_each(|key| state.overlay.delete(key));
 
     let clock = state.clock();
     let look_at = log.look_at(clock, if log.exceeds(clock) { 0 } else { SPACING_MS });
@@ -42,19 +42,19 @@ pub(crate) fn trim(
 /// delete.
 fn next_step(state: &State<'_>, room: RoomUid, log: &mut MessageLog, most: usize) -> Result<Vec<Vec<u8>>, TableError> {
     let (range, clock) = (state.keys.messages_after(room, log.trimmed_to), state.clock());
-    let (mut doomed, mut bytes) = (Vec::new(), 0);
+    let (mut to_delete, mut bytes) = (Vec::new(), 0);
     for pair in state.overlay.scan(&range.start, &range.end) {
         let (key, value) = pair?;
         let record = MessageRecord::decode(value)?;
         log.oldest = record.time;
-        if doomed.len() >= most || bytes >= STEP_BYTES || !log.exceeds(clock) {
+        if to_delete.len() >= most || bytes >= STEP_BYTES || !log.exceeds(clock) {
             break;
         }
         bytes += record.message.len();
         log.trimmed_to = Keys::parse_revision(&key)?;
         let left = log.count.checked_sub(1).zip(log.bytes.checked_sub(record.message.len() as u64));
         (log.count, log.bytes) = left.ok_or_else(|| damaged(MessageLog::NAME, "it counts fewer than are stored"))?;
-        doomed.push(key.into());
+        to_delete.push(key.into());
     }
-    Ok(doomed)
+    Ok(to_delete)
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid};
 
-use super::pack::{FIRST_ATTEMPT, Places};
-use super::{InFlight, LossMark, Packed, Past, Queue};
+use super::pack::{FIRST_ATTEMPT, IndexSet};
+use super::{DeliveryHistory, InFlight, LossMark, Packed, Queue};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables};
@@ -34,7 +34,7 @@ impl Apply for AckDeliveries {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let AckDeliveries { room, queue: ref name, ref deliveries } = self;
         let mut queue = Queue::find(state, room, name)?;
-        let Judged { results, current } = judge_all(state, &queue, deliveries)?;
+        let CheckedDeliveries { results, current } = check_deliveries(state, &queue, deliveries)?;
         if current.is_empty() {
             let revision = state.revision(room)?;
             return Ok(Outcome::Settled { results, revision });
@@ -58,7 +58,7 @@ impl Apply for AckDeliveries {
 }
 
 /// Result of checking the deliveries that a command lists.
-pub(crate) struct Judged {
+pub(crate) struct CheckedDeliveries {
     /// One result per delivery in the command. If a delivery is listed twice, only the first is
     /// [`DeliveryResult::Done`].
     pub results: Vec<DeliveryResult>,
@@ -127,25 +127,29 @@ impl Held {
 }
 
 /// Checks all deliveries before anything is changed. Refuses the whole command if the queue never issued one of them.
-pub(crate) fn judge_all(state: &mut State<'_>, queue: &Queue, deliveries: &[DeliveryId]) -> Result<Judged, ApplyError> {
-    let mut judged = Judged { results: Vec::with_capacity(deliveries.len()), current: Vec::new() };
+pub(crate) fn check_deliveries(
+    state: &mut State<'_>,
+    queue: &Queue,
+    deliveries: &[DeliveryId],
+) -> Result<CheckedDeliveries, ApplyError> {
+    let mut checked = CheckedDeliveries { results: Vec::with_capacity(deliveries.len()), current: Vec::new() };
     let mut settled = BTreeSet::new();
     for (delivery, index) in deliveries.iter().zip(0..) {
-        let result = match judge(state, queue, *delivery)? {
-            Verdict::Unknown => return Err(Refusal::DeliveryUnknown { index }.into()),
-            Verdict::Current(_) if !settled.insert(delivery.item) => DeliveryResult::AlreadyDone,
-            Verdict::Current(held) => {
-                judged.current.push((delivery.item, held));
+        let result = match check_delivery(state, queue, *delivery)? {
+            DeliveryStatus::Unknown => return Err(Refusal::DeliveryUnknown { index }.into()),
+            DeliveryStatus::Current(_) if !settled.insert(delivery.item) => DeliveryResult::AlreadyDone,
+            DeliveryStatus::Current(held) => {
+                checked.current.push((delivery.item, held));
                 DeliveryResult::Done
             }
-            Verdict::Known(result) => result,
+            DeliveryStatus::Known(result) => result,
         };
-        judged.results.push(result);
+        checked.results.push(result);
     }
-    Ok(judged)
+    Ok(checked)
 }
 
-enum Verdict {
+enum DeliveryStatus {
     /// The delivery is in flight and its lease has not expired.
     Current(Held),
     Known(DeliveryResult),
@@ -153,12 +157,13 @@ enum Verdict {
     Unknown,
 }
 
-fn judge(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) -> Result<Verdict, TableError> {
+fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) -> Result<DeliveryStatus, TableError> {
     let DeliveryId { item, attempt } = delivery;
     if item == 0 || attempt == 0 || item > queue.header.last_item {
-        return Ok(Verdict::Unknown);
+        return Ok(DeliveryStatus::Unknown);
     }
-    let against = |issued: u32, result| if attempt > issued { Verdict::Unknown } else { Verdict::Known(result) };
+    let against =
+        |issued: u32, result| if attempt > issued { DeliveryStatus::Unknown } else { DeliveryStatus::Known(result) };
 
     if let Some(held) = held(state, queue, item)? {
         let (issued, is_over) = match &held {
@@ -166,17 +171,17 @@ fn judge(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) -> Result<V
             Held::Packed(packed) => (FIRST_ATTEMPT, packed.lease().is_none_or(|lease| lease.is_over(state.clock()))),
         };
         let holds = issued == attempt && !is_over;
-        return Ok(if holds { Verdict::Current(held) } else { against(issued, DeliveryResult::Stale) });
+        return Ok(if holds { DeliveryStatus::Current(held) } else { against(issued, DeliveryResult::Stale) });
     }
     if let Some(acked) = state.acked_attempt(queue.room, queue.number, item)? {
         let result = if acked == attempt { DeliveryResult::AlreadyDone } else { DeliveryResult::Stale };
         return Ok(against(acked, result));
     }
-    if let Some(past) = queue.past_of_waiting(state, item)? {
-        return Ok(against(past.attempts, DeliveryResult::Stale));
+    if let Some(history) = queue.history_of_waiting_item(state, item)? {
+        return Ok(against(history.attempts, DeliveryResult::Stale));
     }
     // The record of the acknowledgement has expired, or the item was removed in another way.
-    Ok(Verdict::Known(DeliveryResult::Stale))
+    Ok(DeliveryStatus::Known(DeliveryResult::Stale))
 }
 
 /// Returns the lease of an item, if any. Checks the cache first, then packs, then individual in-flight records, because
@@ -194,21 +199,25 @@ fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>,
 
 impl Queue {
     /// Returns the delivery history of an item that is waiting in this queue, or `None` if there is no such item.
-    fn past_of_waiting(&self, state: &mut State<'_>, number: u64) -> Result<Option<Past>, TableError> {
-        if state.packed(self.room, self.number, number)?.is_some_and(|packed| packed.is_fresh()) {
-            return Ok(Some(Past::default()));
+    fn history_of_waiting_item(
+        &self,
+        state: &mut State<'_>,
+        number: u64,
+    ) -> Result<Option<DeliveryHistory>, TableError> {
+        if state.packed(self.room, self.number, number)?.is_some_and(|packed| packed.is_undelivered()) {
+            return Ok(Some(DeliveryHistory::default()));
         }
         let Some(item) = self.find_item(state, number)? else { return Ok(None) };
         let ready = state.keys.ready(self.room, self.number, item.priority, number);
-        if let Some(past) = load(&state.overlay, &ready)? {
-            return Ok(Some(past));
+        if let Some(history) = load(&state.overlay, &ready)? {
+            return Ok(Some(history));
         }
         let until = state.keys.delayed_until(self.room, self.number, number);
         match load(&state.overlay, &until)? {
             Some(super::item::DelayedUntil(due)) => {
                 load(&state.overlay, &state.keys.delayed(self.room, self.number, due, number))
             }
-            None => Ok(Some(Past::default())),
+            None => Ok(Some(DeliveryHistory::default())),
         }
     }
 }
@@ -223,16 +232,16 @@ fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)])
         match &settled[0] {
             (item, Held::Alone(in_flight)) => settle(state, queue, *item, in_flight)?,
             (_, Held::Packed(packed)) => {
-                let place = |(item, _): &(u64, Held)| Places::one((item - packed.first) as u32);
+                let place = |(item, _): &(u64, Held)| IndexSet::one((item - packed.first) as u32);
                 queue.settle_packed(
                     state,
                     packed.first,
-                    settled.iter().map(place).fold(Places::default(), Places::with),
+                    settled.iter().map(place).fold(IndexSet::default(), IndexSet::with),
                 )?;
             }
         }
         for (item, _) in settled {
-            queue.left_flight(*item);
+            queue.advance_leased_from(*item);
         }
     }
     Ok(())
@@ -241,7 +250,7 @@ fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)])
 fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFlight) -> Result<(), TableError> {
     let (room, number) = (queue.room, queue.number);
     state.set_in_flight(room, number, item, None);
-    if in_flight.is_special {
+    if in_flight.has_options {
         let record = queue.item(state, item)?;
         return queue.remove(state, item, &record);
     }

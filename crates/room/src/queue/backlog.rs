@@ -1,6 +1,6 @@
 //! Tracks the item counts of all queues of a shard in the shard header, so reading the totals takes one record.
 
-use super::{QueueHeader, Standing};
+use super::{QueueHeader, QueueStatus};
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 
@@ -20,8 +20,8 @@ impl Backlog {
 
     pub(crate) fn of(header: &QueueHeader) -> Backlog {
         match header.standing {
-            Standing::Beside => Backlog { dead: header.items(), ..Backlog::NONE },
-            Standing::Counted | Standing::Deleted => Backlog {
+            QueueStatus::DeadLetterQueue => Backlog { dead: header.items(), ..Backlog::NONE },
+            QueueStatus::Counted | QueueStatus::Deleted => Backlog {
                 ready: header.ready(),
                 leased: header.leased,
                 delayed: header.delayed + header.grouped,

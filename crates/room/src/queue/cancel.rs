@@ -33,7 +33,7 @@ impl Apply for CancelItems {
         let mut results = Vec::with_capacity(items.len());
         let (mut cancelled, mut by_time) = (0, BTreeMap::<_, BTreeSet<u64>>::new());
         for number in items {
-            queue.unpack_fresh(state, *number)?;
+            queue.unpack_undelivered(state, *number)?;
             let Some(item) = queue.find_item(state, *number)? else {
                 let packed = state.packed(room, queue.number, *number)?;
                 let is_leased = packed.is_some_and(|packed| packed.lease().is_some());

@@ -31,14 +31,14 @@ impl Apply for ConfigureQueue {
         if how == Configure::Create && !queue.is_new {
             return Err(Refusal::QueueExists.into());
         }
-        let most_before = queue.header.settings.most_for_one();
+        let most_before = queue.header.settings.consumer_limit();
         settings.apply(&mut queue.header.settings);
         if queue.header.settings.dead_letter_queue.as_ref() == Some(name) {
             return Err(Refusal::SameQueue.into());
         }
         // The new settings may allow deliveries that were blocked, including to consumers at their limit.
         queue.wake();
-        if queue.header.settings.most_for_one() > most_before {
+        if queue.header.settings.consumer_limit() > most_before {
             state.emit(Effect::ConsumersFreed { room, queue: name.clone() });
         }
         Ok(Outcome::QueueConfigured { revision: queue.store(state)? })

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::Timestamp;
 
 use super::Queue;
-use super::expire::{first_look, over_by_now};
+use super::expire::{due_entries, scan_start};
 use super::item::SentMessage;
 use crate::advance::Budget;
 use crate::codec::Record;
@@ -73,8 +73,8 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<(), TableError> {
-        let (keys, range) = (state.keys, state.keys.forget_messages(self.room, self.number, first_look(deadline)));
-        let mut over = over_by_now(state, &range, |key| Ok(keys.parse_forget_message(key)?.0), budget)?;
+        let (keys, range) = (state.keys, state.keys.forget_messages(self.room, self.number, scan_start(deadline)));
+        let mut over = due_entries(state, &range, |key| Ok(keys.parse_forget_message(key)?.0), budget)?;
         while let Some((key, _)) = over.take(budget) {
             budget.spend(1);
             let (_, message) = keys.parse_forget_message(&key)?;

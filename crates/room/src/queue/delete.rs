@@ -7,8 +7,8 @@
 use conclave_types::limits::ACK_RETENTION_MS;
 use conclave_types::{QueueName, RoomUid};
 
-use super::bury::default_dead_letter_name;
-use super::{Queue, Standing};
+use super::dead_letter::default_dead_letter_name;
+use super::{Queue, QueueStatus};
 use crate::codec::damaged;
 use crate::keys::QueueTimer;
 use crate::state::State;
@@ -35,7 +35,7 @@ impl Apply for DeleteQueue {
         }
         let is_heir_counted = count_its_dead_letters(state, room, name)?;
         let mut header = state.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
-        let was_counted = queue.header.standing == Standing::Counted;
+        let was_counted = queue.header.standing == QueueStatus::Counted;
         let live_queues = (header.live_queues + u32::from(is_heir_counted)).checked_sub(was_counted.into());
         header.live_queues =
             live_queues.ok_or_else(|| damaged("room header", "it counts fewer queues than there are"))?;
@@ -44,9 +44,9 @@ impl Apply for DeleteQueue {
         state.set_room(room, Some(header));
         state.set_queue_number(room, name.clone(), None);
 
-        queue.header.standing = Standing::Deleted;
+        queue.header.standing = QueueStatus::Deleted;
         for timer in [QueueTimer::Leases, QueueTimer::Delayed, QueueTimer::Expiry] {
-            queue.forget_timer(state, timer);
+            queue.cancel_timer(state, timer);
         }
         // Keep the deleted queue's header at least until this timer fires.
         queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACK_RETENTION_MS));
@@ -65,10 +65,10 @@ fn count_its_dead_letters(state: &mut State<'_>, room: RoomUid, name: &QueueName
     }
     let Some(number) = state.queue_number(room, &heir)? else { return Ok(false) };
     let mut letters = Queue::open(state, room, number)?;
-    let begins_to_count = letters.header.standing == Standing::Beside;
+    let begins_to_count = letters.header.standing == QueueStatus::DeadLetterQueue;
     if begins_to_count {
-        letters.header.standing = Standing::Counted;
-        letters.store_unseen(state);
+        letters.header.standing = QueueStatus::Counted;
+        letters.store_without_revision(state);
     }
     Ok(begins_to_count)
 }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use conclave_types::{FeatureLevel, Revision, RoomUid, Timestamp};
 
 use super::ack::Held;
-use super::give_back::Failed;
 use super::lost_lease::{LostLease, are_close_to_later};
+use super::nack::FailedDelivery;
 use super::packed::{first_pack_of, leased_packs};
 use super::place::Left;
-use super::{AckedBlock, InFlight, Packed, Past, Queue, block_of};
+use super::{AckedBlock, DeliveryHistory, InFlight, Packed, Queue, block_of};
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber, QueueTimer};
@@ -24,20 +24,20 @@ use crate::{TableError, TableReads, Tables};
 const SPACING_MS: u64 = 20;
 
 /// Returns the time of the next scan of a time index whose earliest deadline is `head`.
-fn next_look(head: Timestamp, clock: Timestamp) -> Timestamp {
+fn next_scan(head: Timestamp, clock: Timestamp) -> Timestamp {
     if head <= clock { head } else { head.max(clock.plus_ms(SPACING_MS)) }
 }
 
 /// Entries of a time index whose deadlines have passed.
 #[derive(Default)]
-pub(crate) struct Over {
+pub(crate) struct DueEntries {
     /// Deadline, key and value of each entry, earliest first.
     pairs: VecDeque<(Timestamp, Bytes, Bytes)>,
     /// Time of the next scan. Only valid after all entries were taken.
     pub next: Option<Timestamp>,
 }
 
-impl Over {
+impl DueEntries {
     /// Returns the next key and value, or `None` once the budget is spent. The caller charges the budget for each
     /// entry.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
@@ -52,18 +52,18 @@ impl Over {
 }
 
 /// Returns the due entries of a time index, up to the budget, and the time of the next scan.
-pub(crate) fn over_by_now(
+pub(crate) fn due_entries(
     state: &State<'_>,
     range: &Range<Vec<u8>>,
     time_of: impl Fn(&[u8]) -> Result<Timestamp, TableError>,
     budget: &Budget,
-) -> Result<Over, TableError> {
-    let (clock, mut over) = (state.clock(), Over::default());
+) -> Result<DueEntries, TableError> {
+    let (clock, mut over) = (state.clock(), DueEntries::default());
     for pair in state.overlay.scan(&range.start, &range.end) {
         let (key, value) = pair?;
         let time = time_of(&key)?;
         if time > clock || over.pairs.len() >= budget.left() {
-            over.next = Some(next_look(time, clock));
+            over.next = Some(next_scan(time, clock));
             break;
         }
         over.pairs.push_back((time, key, value));
@@ -72,7 +72,7 @@ pub(crate) fn over_by_now(
 }
 
 /// Returns the time from which to scan an index when its timer fires. The timer may be set up to `SPACING_MS` late.
-pub(crate) fn first_look(deadline: Timestamp) -> Timestamp {
+pub(crate) fn scan_start(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
 
@@ -91,7 +91,7 @@ pub(crate) fn fire(
     let is_seen = match timer {
         QueueTimer::Leases => queue.end_leases(state, budget, revision)?,
         QueueTimer::Delayed => queue.end_delays(state, deadline, budget)?,
-        QueueTimer::Expiry => queue.end_lives(state, deadline, budget)?,
+        QueueTimer::Expiry => queue.expire_items(state, deadline, budget)?,
         QueueTimer::Acked => {
             queue.forget_acked(state, budget)?;
             false
@@ -110,7 +110,7 @@ pub(crate) fn fire(
     }
     match is_seen {
         true => queue.store_at(state, revision)?,
-        false => queue.store_unseen(state),
+        false => queue.store_without_revision(state),
     }
     Ok(is_seen)
 }
@@ -132,14 +132,14 @@ impl Queue {
         budget: &mut Budget,
         revision: Revision,
     ) -> Result<bool, TableError> {
-        let leases = self.look_through(state, budget)?;
+        let leases = self.scan_leases(state, budget)?;
         let is_seen = !leases.over.is_empty();
         state.endings.leases += leases.over.len() as u64;
         for lost in leases.over {
             let kind = self.record_loss(state, &lost)?;
             let in_flight = self.end_lease(state, lost.item, lost.held)?;
-            let failed = Failed { kind, reason: String::new(), delay_ms: None };
-            self.take_back(state, lost.item, in_flight, failed, revision)?;
+            let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
+            self.handle_failed_delivery(state, lost.item, in_flight, failed, revision)?;
         }
         self.header.leased_from = leases.first_left.unwrap_or(self.header.last_item + 1);
         if let Some(ends) = leases.next_end {
@@ -149,7 +149,7 @@ impl Queue {
     }
 
     /// Scans all leases of the queue for expired ones. A queue has few leases.
-    fn look_through(&self, state: &State<'_>, budget: &mut Budget) -> Result<Leases, TableError> {
+    fn scan_leases(&self, state: &State<'_>, budget: &mut Budget) -> Result<Leases, TableError> {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
         let mut all = self.all_leases(state)?;
@@ -160,7 +160,7 @@ impl Queue {
             are_close = are_close_to_later(&all);
         }
         for ((item, deadline, held), is_close_to_later) in all.into_iter().zip(are_close) {
-            let next_look = match deadline < clock {
+            let next_scan = match deadline < clock {
                 true if budget.left() > 0 => {
                     budget.spend_item(held.bytes());
                     leases.over.push(LostLease { item, deadline, held, is_close_to_later });
@@ -170,7 +170,7 @@ impl Queue {
                 false => deadline.plus_ms(1).max(clock.plus_ms(SPACING_MS)),
             };
             leases.first_left = Some(leases.first_left.map_or(item, |other| other.min(item)));
-            leases.next_end = Some(leases.next_end.map_or(next_look, |other| other.min(next_look)));
+            leases.next_end = Some(leases.next_end.map_or(next_scan, |other| other.min(next_scan)));
         }
         Ok(leases)
     }
@@ -219,21 +219,21 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.delayed_from(self.room, self.number, first_look(deadline));
-        let mut over = over_by_now(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
+        let range = state.keys.delayed_from(self.room, self.number, scan_start(deadline));
+        let mut over = due_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut is_seen = false;
         while let Some((key, value)) = over.take(budget) {
-            let (number, past) = (Keys::parse_item(&key)?, Past::decode(value)?);
+            let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
             state.overlay.delete(key.into());
             state.overlay.delete(state.keys.delayed_until(self.room, self.number, number));
             self.header.remove_delayed()?;
             let was_isolated = self.remove_suspect(number);
             let item = self.item(state, number)?;
             budget.spend_item(item.item.len());
-            if past.is_suspect() && !was_isolated {
-                self.add_suspect(state, number, item.priority, &past)?;
+            if history.is_suspect() && !was_isolated {
+                self.add_suspect(state, number, item.priority, &history)?;
             } else {
-                self.make_ready(state, number, item.priority, &past)?;
+                self.make_ready(state, number, item.priority, &history)?;
             }
             is_seen = true;
         }
@@ -244,14 +244,14 @@ impl Queue {
     }
 
     /// Deletes items whose time to live has ended. A leased item is deleted only when its delivery fails.
-    fn end_lives(
+    fn expire_items(
         &mut self,
         state: &mut State<'_>,
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.expiries_from(self.room, self.number, first_look(deadline));
-        let mut over = over_by_now(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
+        let range = state.keys.expiries_from(self.room, self.number, scan_start(deadline));
+        let mut over = due_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut expired = 0;
         while let Some((key, _)) = over.take(budget) {
             let number = Keys::parse_item(&key)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use conclave_types::{DeliveryId, QueueName, RoomUid};
 
-use super::ack::{Held, Judged, judge_all};
+use super::ack::{CheckedDeliveries, Held, check_deliveries};
 use super::lost_lease::stored_lease_ms;
 use super::pack::PackLease;
 use super::{InFlight, Queue};
@@ -35,7 +35,7 @@ impl Apply for ExtendLeases {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let ExtendLeases { room, queue: ref name, ref deliveries, lease_ms } = self;
         let mut queue = Queue::find(state, room, name)?;
-        let Judged { results, current } = judge_all(state, &queue, deliveries)?;
+        let CheckedDeliveries { results, current } = check_deliveries(state, &queue, deliveries)?;
         if current.is_empty() {
             let revision = state.revision(room)?;
             return Ok(Outcome::Settled { results, revision });
@@ -56,7 +56,7 @@ impl Apply for ExtendLeases {
                 }
             }
         }
-        queue.store_unseen(state);
+        queue.store_without_revision(state);
         let revision = state.revision(room)?;
         Ok(Outcome::Settled { results, revision })
     }

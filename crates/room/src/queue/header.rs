@@ -43,18 +43,18 @@ pub(crate) struct QueueHeader {
     pub timers: [Option<Timestamp>; QueueTimer::ALL.len()],
     pub totals: QueueTotals,
     pub meter: Meter,
-    pub standing: Standing,
+    pub standing: QueueStatus,
 }
 
 /// Status of a queue within its room. The numbers are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum QueueStatus {
     /// The queue counts towards the room's queue limit.
     #[default]
     Counted = 0,
     /// The queue was created automatically, under the default name, for another queue's dead letters. It does not count
     /// towards the room's queue limit.
-    Beside = 1,
+    DeadLetterQueue = 1,
     /// The queue is deleted and its name is free. The header is removed when the queue's last record expires.
     Deleted = 2,
 }
@@ -152,7 +152,7 @@ impl QueueHeader {
             timers: [None; QueueTimer::ALL.len()],
             totals: QueueTotals::default(),
             meter: Meter::default(),
-            standing: Standing::default(),
+            standing: QueueStatus::default(),
         }
     }
 
@@ -200,7 +200,7 @@ impl QueueHeader {
         Ok(())
     }
 
-    pub fn remove_fresh(&mut self, count: u64) -> Result<(), TableError> {
+    pub fn remove_undelivered(&mut self, count: u64) -> Result<(), TableError> {
         self.fresh.count = less(self.fresh.count, count, "fewer items are fresh than there are")?;
         Ok(())
     }
@@ -257,7 +257,7 @@ impl Record for QueueHeader {
             [flow.sent, flow.delivered, flow.acked].iter().for_each(|count| writer.varint(*count));
         }
         // These trailing fields are optional: few queues need them, and older records lack them.
-        if self.standing != Standing::Counted || !self.suspects.is_empty() {
+        if self.standing != QueueStatus::Counted || !self.suspects.is_empty() {
             writer.u8(self.standing as u8);
         }
         for suspect in &self.suspects {
@@ -296,9 +296,9 @@ impl Record for QueueHeader {
         }
         if !reader.is_at_end() {
             header.standing = match reader.u8()? {
-                0 => Standing::Counted,
-                1 => Standing::Beside,
-                2 => Standing::Deleted,
+                0 => QueueStatus::Counted,
+                1 => QueueStatus::DeadLetterQueue,
+                2 => QueueStatus::Deleted,
                 _ => return Err(reader.damaged("unknown standing")),
             };
         }
@@ -351,12 +351,12 @@ mod tests {
         .concat();
         assert_eq!(&header.encode()[..], expected);
         assert_eq!(QueueHeader::decode(header.encode()), Ok(header.clone()));
-        for (standing, number) in [(Standing::Beside, 1), (Standing::Deleted, 2)] {
+        for (standing, number) in [(QueueStatus::DeadLetterQueue, 1), (QueueStatus::Deleted, 2)] {
             header.standing = standing;
             assert_eq!(&header.encode()[..], [&expected[..], &[number]].concat());
             assert_eq!(QueueHeader::decode(header.encode()), Ok(header.clone()));
         }
-        header.standing = Standing::Counted;
+        header.standing = QueueStatus::Counted;
         header.suspects = vec![Suspect { priority: 9, item: 3 }, Suspect { priority: 0, item: 300 }];
         assert_eq!(&header.encode()[..], [&expected[..], &[0, 9, 3, 0, 0xac, 2]].concat());
         assert_eq!(QueueHeader::decode(header.encode()), Ok(header));

@@ -1,9 +1,9 @@
-//! Defines the records of one item: its content and its state. The delivery history is in [`story`](super::story).
+//! Defines the records of one item: its content and its state. The delivery history is in [`delivery_history`](super::delivery_history).
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Sequence, SessionId, Timestamp};
 
-use super::story::{DeadLetter, Past};
+use super::delivery_history::{DeadLetter, DeliveryHistory};
 use crate::codec::{Reader, Record, Writer, varint_bytes};
 use crate::{Receiver, TableError};
 
@@ -25,7 +25,7 @@ pub(crate) struct Item {
 
 impl Item {
     /// True if the item has a priority, an expiry time or a group, so removing the item requires reading its record.
-    pub fn is_special(&self) -> bool {
+    pub fn has_options(&self) -> bool {
         self.priority != 0 || self.expires.is_some() || self.group.is_some()
     }
 
@@ -98,16 +98,16 @@ pub(crate) struct InFlight {
     pub receiver: Receiver,
     pub loss_mark: LossMark,
     /// True if the item has a priority, an expiry time or a group.
-    pub is_special: bool,
+    pub has_options: bool,
     /// Size of the item as it was sent.
     pub bytes: u64,
     /// Delivery history, including the current attempt.
-    pub past: Past,
+    pub history: DeliveryHistory,
 }
 
 impl InFlight {
     pub fn attempt(&self) -> u32 {
-        self.past.attempts
+        self.history.attempts
     }
 
     pub fn is_over(&self, clock: Timestamp) -> bool {
@@ -140,25 +140,25 @@ const HAS_LEASE_MS: u8 = 0x80;
 
 impl Record for InFlight {
     const NAME: &'static str = "in-flight item";
-    /// Version 2 added the item's size, the `is_special` flag and the failures.
+    /// Version 2 added the item's size, the `has_options` flag and the failures.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
         writer.time(self.deadline);
-        writer.varint(self.past.attempts.into());
+        writer.varint(self.history.attempts.into());
         writer.bytes(self.consumer.as_bytes());
         write_receiver(&self.receiver, self.loss_mark, self.lease_ms, writer);
-        writer.u8(self.is_special.into());
+        writer.u8(self.has_options.into());
         writer.varint(self.bytes);
-        self.past.write_rest(writer);
+        self.history.write_rest(writer);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (deadline, attempts, consumer) = (reader.time()?, reader.u32()?, reader.text()?);
         let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
-        let (is_special, bytes) = (reader.flag()?, reader.varint()?);
-        let past = Past::read_rest(attempts, reader)?;
-        Ok(InFlight { deadline, lease_ms, consumer, receiver, loss_mark, is_special, bytes, past })
+        let (has_options, bytes) = (reader.flag()?, reader.varint()?);
+        let history = DeliveryHistory::read_rest(attempts, reader)?;
+        Ok(InFlight { deadline, lease_ms, consumer, receiver, loss_mark, has_options, bytes, history })
     }
 }
 
@@ -270,7 +270,7 @@ impl Record for SentMessage {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{DeadReason, Failure, FailureKind};
+    use super::super::delivery_history::{DeadReason, Failure, FailureKind};
     use super::*;
 
     #[test]
@@ -307,13 +307,13 @@ mod tests {
         assert_eq!(&item.encode()[..], expected.concat());
         assert_eq!(Item::decode(item.encode()), Ok(item));
 
-        assert_eq!(&Past { attempts: 3, ..Past::default() }.encode()[..], [1, 3]);
-        let mut past = Past { attempts: 3, released: 0, failures: vec![failure] };
-        assert_eq!(&past.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why");
-        assert_eq!(Past::decode(past.encode()), Ok(past.clone()));
-        past.released = 2;
-        assert_eq!(&past.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why\x00\x02");
-        assert_eq!(Past::decode(past.encode()), Ok(past));
+        assert_eq!(&DeliveryHistory { attempts: 3, ..DeliveryHistory::default() }.encode()[..], [1, 3]);
+        let mut history = DeliveryHistory { attempts: 3, released: 0, failures: vec![failure] };
+        assert_eq!(&history.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why");
+        assert_eq!(DeliveryHistory::decode(history.encode()), Ok(history.clone()));
+        history.released = 2;
+        assert_eq!(&history.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why\x00\x02");
+        assert_eq!(DeliveryHistory::decode(history.encode()), Ok(history));
         assert_eq!(&DelayedUntil(Timestamp(5)).encode()[..], [1, 5]);
         assert_eq!(&ItemGroup { head: 5 }.encode()[..], [1, 5]);
         assert_eq!(&SentMessage { item: 5, forget_at: Timestamp(6) }.encode()[..], [1, 5, 6]);
@@ -331,9 +331,9 @@ mod tests {
             consumer: "c".into(),
             receiver,
             loss_mark: LossMark::Unmarked,
-            is_special: true,
+            has_options: true,
             bytes: 5,
-            past: Past { attempts: 2, ..Past::default() },
+            history: DeliveryHistory { attempts: 2, ..DeliveryHistory::default() },
         };
         let unnamed = with(Receiver::Unnamed);
         assert_eq!(&unnamed.encode()[..], [2, 1, 2, 1, b'c', 1, 1, 5]);
@@ -343,7 +343,7 @@ mod tests {
             with(Receiver::Request { participant: "ann".parse().unwrap(), request_id: Bytes::from_static(b"id") });
         assert_eq!(&request.encode()[..], b"\x02\x01\x02\x01c\x03\x03ann\x02id\x01\x05");
         let mut consumer = with(Receiver::Consumer { participant: "ann".parse().unwrap() });
-        consumer.past.failures = vec![failure(FailureKind::LeaseEnded)];
+        consumer.history.failures = vec![failure(FailureKind::LeaseEnded)];
         assert_eq!(&consumer.encode()[..], b"\x02\x01\x02\x01c\x04\x03ann\x01\x05\x01\x01c\x02\x01\x03why");
         let lost = InFlight { loss_mark: LossMark::SharedLoss, ..unnamed.clone() };
         assert_eq!(&lost.encode()[..], [2, 1, 2, 1, b'c', 0x21, 1, 5]);

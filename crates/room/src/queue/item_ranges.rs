@@ -36,7 +36,7 @@ impl ItemRanges {
         if self.0.get(index + 1).is_some_and(|next| next.start == self.0[index].end) {
             self.join(index);
         }
-        self.keep_to_maximum();
+        self.enforce_limit();
     }
 
     pub fn remove(&mut self, item: u64) {
@@ -44,11 +44,11 @@ impl ItemRanges {
         if let Some(range) = self.0.get(index).filter(|range| range.start <= item) {
             let halves = [range.start..item, item + 1..range.end];
             drop(self.0.splice(index..=index, halves.into_iter().filter(|half| !half.is_empty())));
-            self.keep_to_maximum();
+            self.enforce_limit();
         }
     }
 
-    fn keep_to_maximum(&mut self) {
+    fn enforce_limit(&mut self) {
         let gap = |index: &usize| self.0[index + 1].start - self.0[*index].end;
         if self.0.len() > MAX_RANGES
             && let Some(smallest) = (0..self.0.len() - 1).min_by_key(gap)

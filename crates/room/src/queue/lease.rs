@@ -16,10 +16,10 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{DeliveryId, FeatureLevel, QueueName, RoomUid, Timestamp};
 
 use super::lost_lease::stored_lease_ms;
-use super::pack::{FIRST_ATTEMPT, PackLease, Places};
+use super::pack::{FIRST_ATTEMPT, IndexSet, PackLease};
 use super::packed::{ItemReader, first_pack_of, leased_packs};
-use super::place::Spot;
-use super::{InFlight, Item, LossMark, Past, Queue, QueueState};
+use super::place::ReadyItem;
+use super::{DeliveryHistory, InFlight, Item, LossMark, Queue, QueueState};
 use crate::codec::Record;
 use crate::keys::{Keys, QueueTimer};
 use crate::state::State;
@@ -62,7 +62,7 @@ impl Apply for LeaseItems {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let queue = Queue::find_for(state, self.room, &self.queue, self.create)?;
-        let deliveries = if self.may_hold_some() { self.held(state, &queue)? } else { Vec::new() };
+        let deliveries = if self.may_be_retry() { self.held(state, &queue)? } else { Vec::new() };
         if !deliveries.is_empty() {
             return Ok(self.unchanged(state, deliveries)?);
         }
@@ -75,7 +75,7 @@ impl Apply for LeaseItems {
 }
 
 impl LeaseItems {
-    fn may_hold_some(&self) -> bool {
+    fn may_be_retry(&self) -> bool {
         match self.receiver {
             Receiver::Unnamed | Receiver::Consumer { .. } => false,
             Receiver::Session { .. } => self.again,
@@ -166,10 +166,10 @@ impl LeaseItems {
             0 => None,
             _ => queue.take_suspect(state)?,
         };
-        let isolation_ms = suspect.as_ref().map_or(0, |(spot, _)| spot.past.isolation_ms());
-        let suspect_of_call = suspect.as_ref().map(|(spot, _)| spot.number).filter(|_| !self.is_stream());
+        let isolation_ms = suspect.as_ref().map_or(0, |(ready_item, _)| ready_item.history.isolation_ms());
+        let suspect_of_call = suspect.as_ref().map(|(ready_item, _)| ready_item.number).filter(|_| !self.is_stream());
         let lease = PackLease {
-            places: Places::default(),
+            places: IndexSet::default(),
             deadline,
             lease_ms: stored_lease_ms(state.level, lease_ms),
             consumer: self.consumer.as_str().into(),
@@ -177,32 +177,32 @@ impl LeaseItems {
             loss_mark: LossMark::Unmarked,
         };
         let chosen = match suspect {
-            Some((spot, item)) => vec![Chosen { spot, item: Some(item) }],
+            Some((ready_item, item)) => vec![Chosen { ready_item, item: Some(item) }],
             None => {
-                let most = Most { items: most, bytes: self.max_bytes(state.level) };
+                let most = LeaseLimits { items: most, bytes: self.max_bytes(state.level) };
                 choose(state, &mut queue, most, (!self.take).then_some(&lease))?
             }
         };
-        let items: Vec<u64> = chosen.iter().map(|chosen| chosen.spot.number).collect();
+        let items: Vec<u64> = chosen.iter().map(|chosen| chosen.ready_item.number).collect();
         let taken = items.len() as u64;
         if let Some(first) = items.iter().copied().min().filter(|_| !self.take) {
             let header = &mut queue.header;
             header.leased_from = if header.leased == 0 { first } else { header.leased_from.min(first) };
         }
         let mut deliveries = Vec::with_capacity(chosen.len());
-        for Chosen { spot, item } in chosen {
-            let attempt = spot.past.attempts.saturating_add(1);
-            if let (None, Some(record)) = (spot.pack, &item) {
+        for Chosen { ready_item, item } in chosen {
+            let attempt = ready_item.history.attempts.saturating_add(1);
+            if let (None, Some(record)) = (ready_item.pack, &item) {
                 if self.take {
-                    queue.remove(state, spot.number, record)?;
+                    queue.remove(state, ready_item.number, record)?;
                 } else {
-                    let past = Past { attempts: attempt, ..spot.past };
-                    let in_flight = self.in_flight(&lease, record, past);
-                    state.set_in_flight(self.room, queue.number, spot.number, Some(Arc::new(in_flight)));
+                    let history = DeliveryHistory { attempts: attempt, ..ready_item.history };
+                    let in_flight = self.in_flight(&lease, record, history);
+                    state.set_in_flight(self.room, queue.number, ready_item.number, Some(Arc::new(in_flight)));
                 }
             }
             deliveries.extend(item.map(|record| {
-                let delivered = delivered(spot.number, record, attempt, deadline);
+                let delivered = delivered(ready_item.number, record, attempt, deadline);
                 DeliveredItem { isolation_ms, ..delivered }
             }));
         }
@@ -220,30 +220,30 @@ impl LeaseItems {
     }
 
     /// Builds the in-flight record for an item that is not in a pack.
-    fn in_flight(&self, lease: &PackLease, record: &Item, past: Past) -> InFlight {
+    fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlight {
         InFlight {
             deadline: lease.deadline,
             lease_ms: lease.lease_ms,
             consumer: self.consumer.clone(),
             receiver: self.receiver.clone(),
             loss_mark: lease.loss_mark,
-            is_special: record.is_special(),
+            has_options: record.has_options(),
             bytes: record.item.len() as u64,
-            past,
+            history,
         }
     }
 }
 
 /// Limits on the items and bytes of one lease.
 #[derive(Clone, Copy)]
-struct Most {
+struct LeaseLimits {
     items: usize,
     bytes: usize,
 }
 
 /// An item that was selected for delivery and removed from the waiting items.
 struct Chosen {
-    spot: Spot,
+    ready_item: ReadyItem,
     /// `None` for a packed item if no client waits for the outcome on this replica, because another replica delivers
     /// the item.
     item: Option<Item>,
@@ -254,7 +254,7 @@ struct Chosen {
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
-    most: Most,
+    most: LeaseLimits,
     lease: Option<&PackLease>,
 ) -> Result<Vec<Chosen>, TableError> {
     let (mut chosen, mut bytes, mut expired, mut reader) =
@@ -262,14 +262,14 @@ fn choose(
     let mut is_full = false;
     while chosen.len() < most.items && queue.header.ready() > 0 && !is_full {
         let before = chosen.len();
-        for spot in queue.ready_items(state, most.items - chosen.len(), most.bytes)? {
-            let item = match spot.pack {
+        for ready_item in queue.ready_items(state, most.items - chosen.len(), most.bytes)? {
+            let item = match ready_item.pack {
                 Some(_) if !state.is_awaited => None,
-                _ => Some(reader.item_at(state, queue, &spot)?),
+                _ => Some(reader.item_at(state, queue, &ready_item)?),
             };
             if let Some(over) = item.as_ref().filter(|item| item.is_over(state.clock())) {
-                queue.take_ready(state, &spot)?;
-                queue.remove(state, spot.number, over)?;
+                queue.take_ready(state, &ready_item)?;
+                queue.remove(state, ready_item.number, over)?;
                 queue.header.totals.expired += 1;
                 state.endings.lives += 1;
                 expired += 1;
@@ -279,7 +279,7 @@ fn choose(
                 }
                 continue;
             }
-            bytes += match (&item, spot.pack) {
+            bytes += match (&item, ready_item.pack) {
                 (_, Some(in_pack)) => in_pack.bytes as usize,
                 (item, None) => item.as_ref().map_or(0, |item| item.item.len()),
             };
@@ -287,12 +287,12 @@ fn choose(
                 is_full = true;
                 break;
             }
-            if spot.pack.is_none() {
-                queue.take_ready(state, &spot)?;
+            if ready_item.pack.is_none() {
+                queue.take_ready(state, &ready_item)?;
             }
-            chosen.push(Chosen { spot, item });
+            chosen.push(Chosen { ready_item, item });
         }
-        queue.take_packed(state, chosen[before..].iter().filter_map(|chosen| chosen.spot.pack), lease)?;
+        queue.take_packed(state, chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack), lease)?;
         // Scan again only if expired items were deleted: later items, or a group's next item, can replace them.
         if expired == 0 {
             break;

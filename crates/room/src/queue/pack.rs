@@ -15,11 +15,11 @@ use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Timestamp};
 
 use super::item::{LossMark, read_receiver, write_receiver};
-use super::{InFlight, Item, Past};
+use super::{DeliveryHistory, InFlight, Item};
 use crate::codec::{Reader, Record, Writer};
 use crate::{Receiver, TableError};
 
-/// Maximum number of items in a pack. Equals the limit of one receive and the number of bits in [`Places`].
+/// Maximum number of items in a pack. Equals the limit of one receive and the number of bits in [`IndexSet`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
 /// Attempt number of every leased item in a pack, because a packed item is delivered at most once.
 pub(crate) const FIRST_ATTEMPT: u32 = 1;
@@ -28,15 +28,15 @@ const MAX_PACK_BYTES: usize = 32 << 10;
 
 /// Set of items of a pack, as a bitmap of their indices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Places(u128);
+pub(crate) struct IndexSet(u128);
 
-impl Places {
-    pub fn first(count: u32) -> Places {
-        Places(u128::MAX.checked_shr(128 - count).unwrap_or_default())
+impl IndexSet {
+    pub fn first(count: u32) -> IndexSet {
+        IndexSet(u128::MAX.checked_shr(128 - count).unwrap_or_default())
     }
 
-    pub fn one(place: u32) -> Places {
-        Places(1 << place)
+    pub fn one(place: u32) -> IndexSet {
+        IndexSet(1 << place)
     }
 
     pub fn has(self, place: u32) -> bool {
@@ -51,20 +51,20 @@ impl Places {
         self.0.count_ones()
     }
 
-    pub fn with(self, others: Places) -> Places {
-        Places(self.0 | others.0)
+    pub fn with(self, others: IndexSet) -> IndexSet {
+        IndexSet(self.0 | others.0)
     }
 
-    pub fn without(self, others: Places) -> Places {
-        Places(self.0 & !others.0)
+    pub fn without(self, others: IndexSet) -> IndexSet {
+        IndexSet(self.0 & !others.0)
     }
 
     /// Returns the intersection of the two sets.
-    pub fn among(self, others: Places) -> Places {
-        Places(self.0 & others.0)
+    pub fn among(self, others: IndexSet) -> IndexSet {
+        IndexSet(self.0 & others.0)
     }
 
-    pub fn holds_all(self, others: Places) -> bool {
+    pub fn holds_all(self, others: IndexSet) -> bool {
         others.without(self).is_empty()
     }
 
@@ -97,14 +97,14 @@ impl Places {
         });
     }
 
-    fn read(reader: &mut Reader) -> Result<Places, TableError> {
-        let mut places = Places::default();
+    fn read(reader: &mut Reader) -> Result<IndexSet, TableError> {
+        let mut places = IndexSet::default();
         for _ in 0..reader.u8()? {
             let (first, count) = (u32::from(reader.u8()?), u32::from(reader.u8()?));
             if first + count > MAX_PACK_ITEMS as u32 {
                 return Err(reader.damaged("a place behind the last"));
             }
-            places = places.with(Places(Places::first(count).0 << first));
+            places = places.with(IndexSet(IndexSet::first(count).0 << first));
         }
         Ok(places)
     }
@@ -116,7 +116,7 @@ pub(crate) struct Pack {
     /// Bytes of each item as it was sent.
     pub sizes: Arc<[u32]>,
     /// Items that wait for their first delivery.
-    pub fresh: Places,
+    pub fresh: IndexSet,
     /// Leases on items of the pack. Each lease has at least one item, and no item is in two leases.
     pub leases: Vec<PackLease>,
 }
@@ -124,7 +124,7 @@ pub(crate) struct Pack {
 /// Lease that one receiver holds on items of a pack, for their first delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PackLease {
-    pub places: Places,
+    pub places: IndexSet,
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
     /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
@@ -147,9 +147,9 @@ impl PackLease {
             consumer: self.consumer.to_string(),
             receiver: self.receiver.clone(),
             loss_mark: self.loss_mark,
-            is_special: false,
+            has_options: false,
             bytes: bytes.into(),
-            past: Past { attempts: FIRST_ATTEMPT, ..Past::default() },
+            history: DeliveryHistory { attempts: FIRST_ATTEMPT, ..DeliveryHistory::default() },
         }
     }
 }
@@ -169,8 +169,8 @@ impl Pack {
         (place < self.sizes.len() as u64).then_some(place as u32)
     }
 
-    pub fn bytes_of(&self, places: Places) -> u64 {
-        if places == Places::first(self.items()) {
+    pub fn bytes_of(&self, places: IndexSet) -> u64 {
+        if places == IndexSet::first(self.items()) {
             return self.sizes.iter().copied().map(u64::from).sum();
         }
         places.iter().map(|place| u64::from(self.sizes[place as usize])).sum()
@@ -182,12 +182,12 @@ impl Pack {
     }
 
     /// Returns the set of leased items.
-    pub fn leased(&self) -> Places {
-        self.leases.iter().fold(Places::default(), |places, lease| places.with(lease.places))
+    pub fn leased(&self) -> IndexSet {
+        self.leases.iter().fold(IndexSet::default(), |places, lease| places.with(lease.places))
     }
 
     /// Removes items from a lease, and drops the lease if no item is left.
-    pub fn release(&mut self, lease: usize, places: Places) {
+    pub fn release(&mut self, lease: usize, places: IndexSet) {
         let of_lease = &mut self.leases[lease].places;
         debug_assert!(of_lease.holds_all(places));
         *of_lease = of_lease.without(places);
@@ -244,10 +244,10 @@ impl Record for Pack {
         if sizes.len() != items || !(1..=MAX_PACK_ITEMS as usize).contains(&items) {
             return Err(reader.damaged("number of items"));
         }
-        let fresh = Places::read(reader)?;
+        let fresh = IndexSet::read(reader)?;
         let (mut leases, mut seen) = (Vec::new(), fresh);
         while !reader.is_at_end() {
-            let places = Places::read(reader)?;
+            let places = IndexSet::read(reader)?;
             if places.is_empty() || !seen.among(places).is_empty() {
                 return Err(reader.damaged("an item is in two places"));
             }
@@ -256,7 +256,7 @@ impl Record for Pack {
             let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
             leases.push(PackLease { places, deadline, lease_ms, consumer, receiver, loss_mark });
         }
-        if !Places::first(items as u32).holds_all(seen) {
+        if !IndexSet::first(items as u32).holds_all(seen) {
             return Err(reader.damaged("a place behind the last"));
         }
         Ok(Pack { sizes: sizes.into(), fresh, leases })
@@ -360,7 +360,7 @@ impl OpenPack {
 
     /// Returns the two records to store: the pack state, with all items undelivered, and the encoded bodies.
     pub fn close(self) -> (Pack, Bytes) {
-        let fresh = Places::first(self.sizes.len() as u32);
+        let fresh = IndexSet::first(self.sizes.len() as u32);
         (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())
     }
 }
@@ -371,8 +371,8 @@ mod tests {
 
     use super::*;
 
-    fn places(of: &[u32]) -> Places {
-        of.iter().fold(Places::default(), |places, place| places.with(Places::one(*place)))
+    fn places(of: &[u32]) -> IndexSet {
+        of.iter().fold(IndexSet::default(), |places, place| places.with(IndexSet::one(*place)))
     }
 
     #[test]
@@ -411,10 +411,10 @@ mod tests {
             let set = places(&ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.iter().collect::<Vec<_>>(), ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.count() as usize, ones.len());
-            prop_assert_eq!(Places::first(count).iter().collect::<Vec<_>>(), (0..count).collect::<Vec<_>>());
+            prop_assert_eq!(IndexSet::first(count).iter().collect::<Vec<_>>(), (0..count).collect::<Vec<_>>());
             let mut writer = Writer::default();
             set.write(&mut writer);
-            prop_assert_eq!(Places::read(&mut Reader::inner(writer.finish(), "places")), Ok(set));
+            prop_assert_eq!(IndexSet::read(&mut Reader::inner(writer.finish(), "places")), Ok(set));
         }
 
         #[test]

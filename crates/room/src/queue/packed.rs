@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, RoomUid};
 
-use super::pack::{Bodies, MAX_PACK_ITEMS, OpenPack, Pack, PackLease, Places};
-use super::place::{InPack, Spot};
-use super::{InFlight, Item, Past, Queue, QueueHeader};
+use super::pack::{Bodies, IndexSet, MAX_PACK_ITEMS, OpenPack, Pack, PackLease};
+use super::place::{InPack, ReadyItem};
+use super::{DeliveryHistory, InFlight, Item, Queue, QueueHeader};
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
 use crate::state::{State, load};
@@ -24,7 +24,7 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    pub fn is_fresh(&self) -> bool {
+    pub fn is_undelivered(&self) -> bool {
         self.pack.fresh.has(self.place)
     }
 
@@ -58,12 +58,17 @@ impl Queue {
     }
 
     /// Returns up to `most` never-delivered packed items. Stops after the item that reaches `max_bytes`.
-    pub fn fresh_items(&self, state: &State<'_>, most: usize, max_bytes: usize) -> Result<Vec<Spot>, TableError> {
+    pub fn undelivered_items(
+        &self,
+        state: &State<'_>,
+        most: usize,
+        max_bytes: usize,
+    ) -> Result<Vec<ReadyItem>, TableError> {
         debug_assert!(self.open.is_none(), "an item is looked for before all are stored");
         let wanted = most.min(usize::try_from(self.header.fresh.count).unwrap_or(usize::MAX));
-        let (mut spots, mut bytes) = (Vec::with_capacity(wanted), 0);
+        let (mut candidates, mut bytes) = (Vec::with_capacity(wanted), 0);
         if wanted == 0 {
-            return Ok(spots);
+            return Ok(candidates);
         }
         for found in packs_from(&state.overlay, &state.keys, (self.room, self.number), self.header.fresh.from) {
             let (first, pack) = found?;
@@ -71,43 +76,48 @@ impl Queue {
                 let in_pack = InPack { first, place, bytes: pack.sizes[place as usize] };
                 bytes += in_pack.bytes as usize;
                 let number = first + u64::from(place);
-                spots.push(Spot { priority: 0, number, past: Past::default(), pack: Some(in_pack) });
-                if spots.len() >= wanted || bytes >= max_bytes {
-                    return Ok(spots);
+                candidates.push(ReadyItem {
+                    priority: 0,
+                    number,
+                    history: DeliveryHistory::default(),
+                    pack: Some(in_pack),
+                });
+                if candidates.len() >= wanted || bytes >= max_bytes {
+                    return Ok(candidates);
                 }
             }
         }
         Err(damaged("fresh items", "there are fewer than the queue's header says"))
     }
 
-    /// Takes ready items out of their packs, each of which is written once; see [`Self::take_fresh`].
+    /// Takes ready items out of their packs, each of which is written once; see [`Self::take_undelivered`].
     pub fn take_packed(
         &mut self,
         state: &mut State<'_>,
         items: impl Iterator<Item = InPack>,
         lease: Option<&PackLease>,
     ) -> Result<(), TableError> {
-        let mut packs: Vec<(u64, Places)> = Vec::new();
+        let mut packs: Vec<(u64, IndexSet)> = Vec::new();
         for InPack { first, place, .. } in items {
             match packs.last_mut().filter(|(last, _)| *last == first) {
-                Some((_, places)) => *places = places.with(Places::one(place)),
-                None => packs.push((first, Places::one(place))),
+                Some((_, places)) => *places = places.with(IndexSet::one(place)),
+                None => packs.push((first, IndexSet::one(place))),
             }
         }
         for (first, places) in packs {
             // All earlier packed items have already been taken.
-            self.header.fresh.from = self.take_fresh(state, first, places, lease)?;
+            self.header.fresh.from = self.take_undelivered(state, first, places, lease)?;
         }
         Ok(())
     }
 
     /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the lowest
     /// pack number at which a never-delivered item may remain.
-    pub fn take_fresh(
+    pub fn take_undelivered(
         &mut self,
         state: &mut State<'_>,
         first: u64,
-        places: Places,
+        places: IndexSet,
         lease: Option<&PackLease>,
     ) -> Result<u64, TableError> {
         let mut pack = self.pack_at(state, first)?;
@@ -115,7 +125,7 @@ impl Queue {
             return Err(damaged(Pack::NAME, "an item that was delivered waits for its first delivery"));
         }
         pack.fresh = pack.fresh.without(places);
-        self.header.remove_fresh(places.count().into())?;
+        self.header.remove_undelivered(places.count().into())?;
         let next = if pack.fresh.is_empty() { first + u64::from(pack.items()) } else { first };
         match lease {
             Some(lease) => pack.lease(PackLease { places, ..lease.clone() }),
@@ -126,7 +136,7 @@ impl Queue {
     }
 
     /// Removes acknowledged items from their pack.
-    pub fn settle_packed(&mut self, state: &mut State<'_>, first: u64, places: Places) -> Result<(), TableError> {
+    pub fn settle_packed(&mut self, state: &mut State<'_>, first: u64, places: IndexSet) -> Result<(), TableError> {
         let mut pack = self.pack_at(state, first)?;
         self.header.remove_bytes(pack.bytes_of(places))?;
         let mut left = places;
@@ -147,7 +157,7 @@ impl Queue {
         packed: &Packed,
         change: impl FnOnce(PackLease) -> PackLease,
     ) -> Result<(), TableError> {
-        let (mut pack, places) = (self.pack_at(state, packed.first)?, Places::one(packed.place));
+        let (mut pack, places) = (self.pack_at(state, packed.first)?, IndexSet::one(packed.place));
         let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let changed = change(PackLease { places, ..pack.leases[lease].clone() });
         pack.release(lease, places);
@@ -162,7 +172,7 @@ impl Queue {
         let mut pack = self.pack_at(state, packed.first)?;
         let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let in_flight = pack.leases[lease].in_flight(pack.sizes[packed.place as usize]);
-        pack.release(lease, Places::one(packed.place));
+        pack.release(lease, IndexSet::one(packed.place));
         self.store_by_itself(state, packed)?;
         self.store_pack(state, packed.first, pack);
         Ok(in_flight)
@@ -170,16 +180,16 @@ impl Queue {
 
     /// Moves a never-delivered packed item into its own record as a ready item, for rare operations. Does nothing for
     /// other items.
-    pub fn unpack_fresh(&mut self, state: &mut State<'_>, number: u64) -> Result<(), TableError> {
-        let Some(packed) = state.packed(self.room, self.number, number)?.filter(Packed::is_fresh) else {
+    pub fn unpack_undelivered(&mut self, state: &mut State<'_>, number: u64) -> Result<(), TableError> {
+        let Some(packed) = state.packed(self.room, self.number, number)?.filter(Packed::is_undelivered) else {
             return Ok(());
         };
         self.store_by_itself(state, &packed)?;
-        self.take_fresh(state, packed.first, Places::one(packed.place), None)?;
+        self.take_undelivered(state, packed.first, IndexSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
         // The item was already receivable, so do not wake consumers.
         let wakes = self.wakes;
-        self.make_ready(state, number, 0, &Past::default())?;
+        self.make_ready(state, number, 0, &DeliveryHistory::default())?;
         self.wakes = wakes;
         Ok(())
     }
@@ -217,10 +227,10 @@ pub(crate) struct ItemReader {
 }
 
 impl ItemReader {
-    pub fn item_at(&mut self, state: &State<'_>, queue: &Queue, spot: &Spot) -> Result<Item, TableError> {
-        match spot.pack {
+    pub fn item_at(&mut self, state: &State<'_>, queue: &Queue, ready_item: &ReadyItem) -> Result<Item, TableError> {
+        match ready_item.pack {
             Some(InPack { first, place, .. }) => self.packed(state, queue, first, place),
-            None => queue.item(state, spot.number),
+            None => queue.item(state, ready_item.number),
         }
     }
 

@@ -10,7 +10,7 @@ use conclave_types::Timestamp;
 
 use super::ack::Held;
 use super::item::{DelayedUntil, ItemGroup};
-use super::{InFlight, Item, Past, Queue};
+use super::{DeliveryHistory, InFlight, Item, Queue};
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueTimer};
@@ -19,10 +19,10 @@ use crate::{TableError, TableReads, Tables};
 
 /// A ready item.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Spot {
+pub(crate) struct ReadyItem {
     pub priority: u8,
     pub number: u64,
-    pub past: Past,
+    pub history: DeliveryHistory,
     /// Position in its pack, for a never-delivered packed item.
     pub pack: Option<InPack>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct InPack {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Left {
     /// The item was waiting and is now out of its index, so the caller may delete it.
-    Waiting(Past),
+    Waiting(DeliveryHistory),
     /// The item is leased and was not changed.
     InFlight,
 }
@@ -73,8 +73,8 @@ impl Queue {
             state.overlay.put(key, ItemGroup { head: number }.encode());
         }
         match due {
-            Some(due) => self.delay(state, number, due, &Past::default()),
-            None => self.make_ready(state, number, item.priority, &Past::default()),
+            Some(due) => self.delay(state, number, due, &DeliveryHistory::default()),
+            None => self.make_ready(state, number, item.priority, &DeliveryHistory::default()),
         }
     }
 
@@ -83,18 +83,24 @@ impl Queue {
         state: &mut State<'_>,
         number: u64,
         priority: u8,
-        past: &Past,
+        history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         let level = self.header.level(priority)?;
         level.from = if level.count == 0 { number } else { level.from.min(number) };
         level.count += 1;
-        state.overlay.put(state.keys.ready(self.room, self.number, priority, number), past.encode());
+        state.overlay.put(state.keys.ready(self.room, self.number, priority, number), history.encode());
         self.wake();
         Ok(())
     }
 
-    pub fn delay(&mut self, state: &mut State<'_>, number: u64, due: Timestamp, past: &Past) -> Result<(), TableError> {
-        state.overlay.put(state.keys.delayed(self.room, self.number, due, number), past.encode());
+    pub fn delay(
+        &mut self,
+        state: &mut State<'_>,
+        number: u64,
+        due: Timestamp,
+        history: &DeliveryHistory,
+    ) -> Result<(), TableError> {
+        state.overlay.put(state.keys.delayed(self.room, self.number, due, number), history.encode());
         state.overlay.put(state.keys.delayed_until(self.room, self.number, number), DelayedUntil(due).encode());
         self.header.delayed += 1;
         self.watch(state, QueueTimer::Delayed, due);
@@ -105,10 +111,10 @@ impl Queue {
     pub fn leave(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<Left, TableError> {
         let (room, queue) = (self.room, self.number);
         let ready = state.keys.ready(room, queue, item.priority, number);
-        if let Some(past) = load::<Past>(&state.overlay, &ready)? {
+        if let Some(history) = load::<DeliveryHistory>(&state.overlay, &ready)? {
             state.overlay.delete(ready);
             self.header.remove_ready(item.priority)?;
-            return Ok(Left::Waiting(past));
+            return Ok(Left::Waiting(history));
         }
         if state.overlay.get(&state.keys.in_flight(room, queue, number))?.is_some() {
             return Ok(Left::InFlight);
@@ -116,12 +122,13 @@ impl Queue {
         let until = state.keys.delayed_until(room, queue, number);
         if let Some(DelayedUntil(due)) = load(&state.overlay, &until)? {
             let delayed = state.keys.delayed(room, queue, due, number);
-            let past = load(&state.overlay, &delayed)?.ok_or_else(|| damaged(Past::NAME, "missing where it waits"))?;
+            let history = load(&state.overlay, &delayed)?
+                .ok_or_else(|| damaged(DeliveryHistory::NAME, "missing where it waits"))?;
             state.overlay.delete(delayed);
             state.overlay.delete(until);
             self.header.remove_delayed()?;
             self.remove_suspect(number);
-            return Ok(Left::Waiting(past));
+            return Ok(Left::Waiting(history));
         }
         let group = item.group.as_ref().ok_or_else(|| damaged(Item::NAME, "it stands nowhere"))?;
         let grouped = state.keys.grouped(room, queue, group, number);
@@ -130,7 +137,7 @@ impl Queue {
         }
         state.overlay.delete(grouped);
         self.header.remove_grouped()?;
-        Ok(Left::Waiting(Past::default()))
+        Ok(Left::Waiting(DeliveryHistory::default()))
     }
 
     /// Deletes an item that is no longer in any state index. The next item of its group becomes ready.
@@ -141,12 +148,12 @@ impl Queue {
             state.overlay.delete(state.keys.expiry(self.room, self.number, expires, number));
         }
         match &item.group {
-            Some(group) => self.pass_turn(state, number, group),
+            Some(group) => self.advance_group(state, number, group),
             None => Ok(()),
         }
     }
 
-    fn pass_turn(&mut self, state: &mut State<'_>, number: u64, group: &[u8]) -> Result<(), TableError> {
+    fn advance_group(&mut self, state: &mut State<'_>, number: u64, group: &[u8]) -> Result<(), TableError> {
         let key = state.keys.item_group(self.room, self.number, group);
         let present: ItemGroup = load(&state.overlay, &key)?.ok_or_else(|| damaged(ItemGroup::NAME, "missing"))?;
         if present.head != number {
@@ -164,7 +171,7 @@ impl Queue {
         self.header.remove_grouped()?;
         state.overlay.put(key, ItemGroup { head }.encode());
         let priority = self.item(state, head)?.priority;
-        self.make_ready(state, head, priority, &Past::default())
+        self.make_ready(state, head, priority, &DeliveryHistory::default())
     }
 
     /// Reads the record of an item that must exist.
@@ -178,7 +185,7 @@ impl Queue {
 
     /// Returns up to `most` ready items in delivery order. Stops adding packed items after the item that reaches
     /// `bytes`.
-    pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<Spot>, TableError> {
+    pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<ReadyItem>, TableError> {
         let mut ready = Vec::new();
         for (priority, level) in self.header.used_levels() {
             let wanted = (most - ready.len()).min(usize::try_from(level.count).unwrap_or(usize::MAX));
@@ -186,8 +193,8 @@ impl Queue {
             let before = ready.len();
             for pair in state.overlay.scan(&range.start, &range.end).take(wanted) {
                 let (key, value) = pair?;
-                let (number, past) = (Keys::parse_item(&key)?, Past::decode(value)?);
-                ready.push(Spot { priority, number, past, pack: None });
+                let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
+                ready.push(ReadyItem { priority, number, history, pack: None });
             }
             if ready.len() - before < wanted {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
@@ -195,46 +202,51 @@ impl Queue {
         }
         // Both lists are sorted. Packed items have the lowest priority, so they are not read if higher priorities fill
         // the limit.
-        let above = ready.iter().filter(|spot| spot.priority > 0).count();
-        ready.extend(self.fresh_items(state, most - above, bytes)?);
-        ready.sort_by_key(|spot| (std::cmp::Reverse(spot.priority), spot.number));
+        let above = ready.iter().filter(|ready_item| ready_item.priority > 0).count();
+        ready.extend(self.undelivered_items(state, most - above, bytes)?);
+        ready.sort_by_key(|ready_item| (std::cmp::Reverse(ready_item.priority), ready_item.number));
         ready.truncate(most);
         Ok(ready)
     }
 
     /// Removes an unpacked item from the ready index. All earlier items of the same priority must already be removed.
-    pub fn take_ready(&mut self, state: &mut State<'_>, spot: &Spot) -> Result<(), TableError> {
-        state.overlay.delete(state.keys.ready(self.room, self.number, spot.priority, spot.number));
-        self.header.remove_ready(spot.priority)?;
-        self.header.level(spot.priority)?.from = spot.number + 1;
+    pub fn take_ready(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
+        state.overlay.delete(state.keys.ready(self.room, self.number, ready_item.priority, ready_item.number));
+        self.header.remove_ready(ready_item.priority)?;
+        self.header.level(ready_item.priority)?.from = ready_item.number + 1;
         Ok(())
     }
 
     /// Deletes the given ready items in order until the budget is spent. Returns the number deleted.
-    pub fn discard(&mut self, state: &mut State<'_>, spots: &[Spot], budget: &mut Budget) -> Result<usize, TableError> {
+    pub fn discard(
+        &mut self,
+        state: &mut State<'_>,
+        candidates: &[ReadyItem],
+        budget: &mut Budget,
+    ) -> Result<usize, TableError> {
         let mut discarded = 0;
-        for spot in spots {
+        for ready_item in candidates {
             if budget.left() == 0 {
                 break;
             }
-            match spot.pack {
+            match ready_item.pack {
                 // The body of a packed item is not read, so it costs no bytes.
                 Some(_) => budget.spend(1),
                 None => {
-                    let item = self.item(state, spot.number)?;
+                    let item = self.item(state, ready_item.number)?;
                     budget.spend_item(item.item.len());
-                    self.take_ready(state, spot)?;
-                    self.remove(state, spot.number, &item)?;
+                    self.take_ready(state, ready_item)?;
+                    self.remove(state, ready_item.number, &item)?;
                 }
             }
             discarded += 1;
         }
-        self.take_packed(state, spots[..discarded].iter().filter_map(|spot| spot.pack), None)?;
+        self.take_packed(state, candidates[..discarded].iter().filter_map(|ready_item| ready_item.pack), None)?;
         Ok(discarded)
     }
 
     /// Advances the lower bound for in-flight items after an item's lease has ended.
-    pub fn left_flight(&mut self, number: u64) {
+    pub fn advance_leased_from(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;
         }
@@ -249,7 +261,7 @@ impl Queue {
             }
             Held::Packed(packed) => self.unpack_leased(state, &packed)?,
         };
-        self.left_flight(number);
+        self.advance_leased_from(number);
         self.consumer_left(state, &in_flight.consumer, &[number])?;
         Ok(in_flight)
     }
@@ -257,8 +269,8 @@ impl Queue {
 
 impl Queue {
     /// Returns the oldest ready item of the lowest priority in use.
-    pub fn oldest_of_the_lowest(&self, state: &State<'_>) -> Result<Option<Spot>, TableError> {
-        let mut oldest = self.fresh_items(state, 1, usize::MAX)?.pop();
+    pub fn oldest_of_lowest_priority(&self, state: &State<'_>) -> Result<Option<ReadyItem>, TableError> {
+        let mut oldest = self.undelivered_items(state, 1, usize::MAX)?.pop();
         if let Some((priority, level)) = self.header.used_levels().next_back()
             && (priority == 0 || oldest.is_none())
         {
@@ -267,9 +279,9 @@ impl Queue {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             };
             let (key, value) = pair?;
-            let (number, past) = (Keys::parse_item(&key)?, Past::decode(value)?);
+            let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
             if oldest.as_ref().is_none_or(|fresh| number < fresh.number) {
-                oldest = Some(Spot { priority, number, past, pack: None });
+                oldest = Some(ReadyItem { priority, number, history, pack: None });
             }
         }
         Ok(oldest)

@@ -6,7 +6,7 @@ use conclave_types::{FeatureLevel, QueueName, RoomUid, Timestamp};
 
 use super::Queue;
 use super::packed::ItemReader;
-use super::place::{Left, Spot};
+use super::place::{Left, ReadyItem};
 use crate::advance::{Budget, MAX_TOUCHED_BYTES};
 use crate::keys::{Keys, QueueTimer};
 use crate::state::State;
@@ -31,7 +31,7 @@ impl Apply for PurgeItems {
         let mut queue = Queue::find(state, room, name)?;
         let (mut purged, mut budget) = (0, Budget::new(max_items as usize));
         let mut by_time = BTreeMap::<_, BTreeSet<u64>>::new();
-        for number in behind_others(state, &queue, max_items as usize)? {
+        for number in grouped_or_delayed_items(state, &queue, max_items as usize)? {
             if budget.left() == 0 {
                 break;
             }
@@ -70,26 +70,26 @@ impl Apply for PurgeItems {
 
 /// Returns the send time and number of each item that [`Queue::discard`] may reach. Returns nothing if the queue remembers
 /// no message ids.
-fn send_times(state: &State<'_>, queue: &Queue, ready: &[Spot]) -> Result<Vec<(Timestamp, u64)>, TableError> {
+fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<Vec<(Timestamp, u64)>, TableError> {
     if state.level < FeatureLevel(2) || queue.header.timers[QueueTimer::Deduplication as usize].is_none() {
         return Ok(Vec::new());
     }
     let (mut sent, mut reader, mut bytes) = (Vec::with_capacity(ready.len()), ItemReader::default(), 0);
-    for spot in ready {
+    for ready_item in ready {
         if bytes >= MAX_TOUCHED_BYTES {
             break;
         }
-        let item = reader.item_at(state, queue, spot)?;
+        let item = reader.item_at(state, queue, ready_item)?;
         // The bytes of packed items are already limited, and `discard` does not count them.
-        bytes += if spot.pack.is_none() { item.item.len() } else { 0 };
-        sent.push((item.send_time, spot.number));
+        bytes += if ready_item.pack.is_none() { item.item.len() } else { 0 };
+        sent.push((item.send_time, ready_item.number));
     }
     Ok(sent)
 }
 
 /// Returns items that wait in a group or, if there are none, delayed items. Grouped items are purged before their
 /// group's head, so deleting the head makes no other item ready.
-fn behind_others(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
+fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),
         (0, _) => state.keys.all_delayed(queue.room, queue.number),

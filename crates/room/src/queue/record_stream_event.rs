@@ -7,7 +7,7 @@
 use conclave_types::{ParticipantName, QueueName, RoomUid};
 
 use super::ack::Held;
-use super::give_back::Failed;
+use super::nack::FailedDelivery;
 use super::pack::PackLease;
 use super::{FailureKind, InFlight, LossMark, Queue};
 use crate::advance::Budget;
@@ -73,7 +73,7 @@ fn mark_leases(
             }
         }
     }
-    queue.store_unseen(state);
+    queue.store_without_revision(state);
     Ok(Outcome::Advanced { more: false })
 }
 
@@ -94,8 +94,8 @@ fn end_marked_leases(state: &mut State<'_>, mut queue: Queue, leases: Vec<(u64, 
     {
         budget.spend_item(held.bytes());
         let in_flight = queue.end_lease(state, item, held)?;
-        let failed = Failed { kind, reason: String::new(), delay_ms: None };
-        queue.take_back(state, item, in_flight, failed, revision)?;
+        let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
+        queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;
         state.endings.leases += 1;
     }
     let more = marked.peek().is_some();

@@ -46,11 +46,11 @@ impl Apply for SendItems {
         }
         let SendItems { room, sender, items, options, .. } = self;
         let mut options: BTreeMap<u32, ItemOptions> = options.into_iter().collect();
-        let (duplicates, first_of_before) = recognise(state, &queue, &options)?;
+        let (duplicates, first_of_before) = find_duplicates(state, &queue, &options)?;
         queue.header.totals.duplicates += duplicates.len() as u64;
         if !duplicates.is_empty() && duplicates.len() == items.len() {
             let revision = state.revision(room)?;
-            queue.store_unseen(state);
+            queue.store_without_revision(state);
             return Ok(Outcome::Sent { first_item: first_of_before, revision, duplicates });
         }
         let is_new = |index: &u32| duplicates.binary_search(index).is_err();
@@ -102,7 +102,7 @@ impl Apply for SendRun {
 
 /// Finds items whose message id was used before, or earlier in the same send. Returns their indices and the item number
 /// of the first duplicate's original.
-fn recognise(
+fn find_duplicates(
     state: &State<'_>,
     queue: &Queue,
     options: &BTreeMap<u32, ItemOptions>,
@@ -133,7 +133,7 @@ impl Queue {
     }
 
     /// Appends an item without options to the queue.
-    pub fn append_plain(
+    pub fn append_without_options(
         &mut self,
         state: &mut State<'_>,
         sender: &ParticipantName,
@@ -223,9 +223,9 @@ impl Queue {
             if budget.left() == 0 {
                 return Ok(self.header.ready() > 0 && self.header.bytes + bytes <= most_bytes);
             }
-            match self.oldest_of_the_lowest(state)? {
-                Some(spot) => {
-                    self.discard(state, &[spot], budget)?;
+            match self.oldest_of_lowest_priority(state)? {
+                Some(ready_item) => {
+                    self.discard(state, &[ready_item], budget)?;
                 }
                 None if self.discard_suspect(state, budget)? => {}
                 None => return Ok(false),

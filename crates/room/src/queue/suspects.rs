@@ -12,8 +12,8 @@
 
 use std::cmp::Reverse;
 
-use super::place::{Left, Spot};
-use super::{Item, Past, Queue};
+use super::place::{Left, ReadyItem};
+use super::{DeliveryHistory, Item, Queue};
 use crate::TableError;
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
@@ -43,17 +43,17 @@ impl Queue {
         state: &mut State<'_>,
         number: u64,
         priority: u8,
-        past: &Past,
+        history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         if self.header.suspects.len() >= MAX_SUSPECTS {
-            return self.make_ready(state, number, priority, past);
+            return self.make_ready(state, number, priority, history);
         }
         let suspect = Suspect { priority, item: number };
         let index = self.header.suspects.partition_point(|other| other.order() < suspect.order());
         self.header.suspects.insert(index, suspect);
         self.wake();
-        let isolation_end = state.clock().plus_ms(past.isolation_ms());
-        self.delay(state, number, isolation_end, past)
+        let isolation_end = state.clock().plus_ms(history.isolation_ms());
+        self.delay(state, number, isolation_end, history)
     }
 
     /// Removes an item from the list of suspects. Returns whether it was in the list.
@@ -64,17 +64,17 @@ impl Queue {
 
     /// Removes the next suspect from the delayed index for delivery. Returns `None` if a ready item has a higher
     /// priority. Discards expired suspects.
-    pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(Spot, Item)>, TableError> {
+    pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.used_levels().next().is_some_and(|(ready, _)| ready > priority) {
                 return Ok(None);
             }
             let item = self.item(state, number)?;
-            let Left::Waiting(past) = self.leave(state, number, &item)? else {
+            let Left::Waiting(history) = self.leave(state, number, &item)? else {
                 return Err(damaged(Item::NAME, "a suspect is in flight"));
             };
             if !item.is_over(state.clock()) {
-                return Ok(Some((Spot { priority, number, past, pack: None }, item)));
+                return Ok(Some((ReadyItem { priority, number, history, pack: None }, item)));
             }
             self.remove(state, number, &item)?;
             self.header.totals.expired += 1;

@@ -17,14 +17,14 @@ use crate::queue::item::DelayedUntil;
 use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
 use crate::queue::packed::{first_pack_of, leased_packs, packs_from};
-use crate::queue::{InFlight, Item, Past, QueueHeader};
+use crate::queue::{DeliveryHistory, InFlight, Item, QueueHeader};
 use crate::room::RoomHeader;
 use crate::state::load;
 use crate::{DeadLetter, DeliveredItem, RoomState, TableError, TableReads};
 
 /// State of an item in its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ItemPlace {
+pub enum ItemStatus {
     Ready,
     InFlight,
     Delayed,
@@ -36,7 +36,7 @@ pub enum ItemPlace {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ItemView {
     pub number: u64,
-    pub place: ItemPlace,
+    pub place: ItemStatus,
     /// The item as it was sent.
     pub item: Bytes,
     pub sender: ParticipantName,
@@ -67,7 +67,7 @@ impl ItemView {
 pub type ItemsPage = (Vec<ItemView>, Option<Vec<u8>>);
 
 /// An item's key and value in a state index. For a packed item, both are built on the fly.
-struct Standing {
+struct IndexEntry {
     key: Bytes,
     value: Bytes,
     number: u64,
@@ -75,7 +75,7 @@ struct Standing {
     packed: Option<Item>,
 }
 
-impl Standing {
+impl IndexEntry {
     /// Returns the item's content, or `None` if its room is being deleted.
     fn item(
         &mut self,
@@ -90,7 +90,7 @@ impl Standing {
     }
 }
 
-type Stands<'r> = Box<dyn Iterator<Item = Result<Standing, TableError>> + 'r>;
+type IndexEntries<'r> = Box<dyn Iterator<Item = Result<IndexEntry, TableError>> + 'r>;
 
 /// Returns a page of a queue's items in one state, starting after the position `after`, with at most `limit` items and
 /// about `max_bytes`. Also returns the position of the last item.
@@ -99,7 +99,7 @@ pub fn items(
     group: GroupId,
     room: RoomUid,
     name: &QueueName,
-    place: ItemPlace,
+    place: ItemStatus,
     after: Option<&[u8]>,
     (limit, max_bytes): (usize, usize),
 ) -> Result<Option<ItemsPage>, TableError> {
@@ -138,10 +138,10 @@ pub fn item(
     };
     let due: Option<DelayedUntil> = load(reads, &keys.delayed_until(room, queue, number))?;
     let candidates = [
-        Some((ItemPlace::Ready, keys.ready(room, queue, item.priority, number))),
-        Some((ItemPlace::InFlight, keys.in_flight(room, queue, number))),
-        due.map(|DelayedUntil(due)| (ItemPlace::Delayed, keys.delayed(room, queue, due, number))),
-        item.group.as_ref().map(|group| (ItemPlace::Grouped, keys.grouped(room, queue, group, number))),
+        Some((ItemStatus::Ready, keys.ready(room, queue, item.priority, number))),
+        Some((ItemStatus::InFlight, keys.in_flight(room, queue, number))),
+        due.map(|DelayedUntil(due)| (ItemStatus::Delayed, keys.delayed(room, queue, due, number))),
+        item.group.as_ref().map(|group| (ItemStatus::Grouped, keys.grouped(room, queue, group, number))),
     ];
     for (place, key) in candidates.into_iter().flatten() {
         if let Some(value) = reads.get(&key)? {
@@ -169,18 +169,20 @@ fn packed_item(
     let first = Keys::parse_item(&key)?;
     let pack = Pack::decode(value)?;
     let Some(index) = pack.place(first, number) else { return Ok(None) };
-    let place = if pack.fresh.has(index) { ItemPlace::Ready } else { ItemPlace::InFlight };
-    let next = standing_in(reads, keys, (room, queue), place, first, &pack, number)?.into_iter().next();
-    let Some(Standing { key, value, packed, .. }) = next.filter(|next| next.number == number) else { return Ok(None) };
+    let place = if pack.fresh.has(index) { ItemStatus::Ready } else { ItemStatus::InFlight };
+    let next = pack_entries(reads, keys, (room, queue), place, first, &pack, number)?.into_iter().next();
+    let Some(IndexEntry { key, value, packed, .. }) = next.filter(|next| next.number == number) else {
+        return Ok(None);
+    };
     packed.map(|item| view(number, place, item, &key, value)).transpose()
 }
 
-fn all_of(keys: &Keys, (room, queue): (RoomUid, QueueNumber), place: ItemPlace) -> std::ops::Range<Vec<u8>> {
+fn all_of(keys: &Keys, (room, queue): (RoomUid, QueueNumber), place: ItemStatus) -> std::ops::Range<Vec<u8>> {
     match place {
-        ItemPlace::Ready => keys.all_ready(room, queue),
-        ItemPlace::InFlight => keys.all_in_flight(room, queue),
-        ItemPlace::Delayed => keys.all_delayed(room, queue),
-        ItemPlace::Grouped => keys.all_grouped(room, queue),
+        ItemStatus::Ready => keys.all_ready(room, queue),
+        ItemStatus::InFlight => keys.all_in_flight(room, queue),
+        ItemStatus::Delayed => keys.all_delayed(room, queue),
+        ItemStatus::Grouped => keys.all_grouped(room, queue),
     }
 }
 
@@ -190,23 +192,23 @@ fn standing<'r>(
     keys: &Keys,
     (room, queue): (RoomUid, QueueNumber),
     header: &QueueHeader,
-    place: ItemPlace,
+    place: ItemStatus,
     after: Option<&[u8]>,
-) -> Stands<'r> {
+) -> IndexEntries<'r> {
     let range = all_of(keys, (room, queue), place);
     let behind = after.map_or_else(Vec::new, |position| [&range.start[..], position, &[0]].concat());
     let from = match (after, place) {
         (Some(_), _) => behind.clone(),
         // Start at the first ready item, to skip the tombstones of delivered items.
-        (None, ItemPlace::Ready) => match header.used_levels().next() {
+        (None, ItemStatus::Ready) => match header.used_levels().next() {
             Some((priority, level)) => keys.ready(room, queue, priority, level.from),
             None => keys.ready(room, queue, 0, 0),
         },
         (None, _) => range.start,
     };
-    let keyed: Stands<'r> = Box::new(reads.scan(&from, &range.end).map(|pair| {
+    let keyed: IndexEntries<'r> = Box::new(reads.scan(&from, &range.end).map(|pair| {
         let (key, value) = pair?;
-        Ok(Standing { number: Keys::parse_item(&key)?, key, value, packed: None })
+        Ok(IndexEntry { number: Keys::parse_item(&key)?, key, value, packed: None })
     }));
     let packed = packed(reads, *keys, (room, queue), header, place, behind);
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
@@ -218,20 +220,20 @@ fn packed<'r>(
     keys: Keys,
     (room, queue): (RoomUid, QueueNumber),
     header: &QueueHeader,
-    place: ItemPlace,
+    place: ItemStatus,
     from: Vec<u8>,
-) -> Stands<'r> {
+) -> IndexEntries<'r> {
     // A position within this index gives the item number to start from. Packed items have the lowest priority.
     let first_of_place = match place {
-        ItemPlace::Ready => keys.ready(room, queue, 0, 0),
-        ItemPlace::InFlight => keys.in_flight(room, queue, 0),
-        ItemPlace::Delayed | ItemPlace::Grouped => return Box::new(std::iter::empty()),
+        ItemStatus::Ready => keys.ready(room, queue, 0, 0),
+        ItemStatus::InFlight => keys.in_flight(room, queue, 0),
+        ItemStatus::Delayed | ItemStatus::Grouped => return Box::new(std::iter::empty()),
     };
     let next = from.get(..first_of_place.len()).filter(|from| **from > first_of_place[..]);
     let next = next.map_or(Ok(0), Keys::parse_item).unwrap_or_default();
     let packs: Box<dyn Iterator<Item = Result<(u64, Pack), TableError>> + 'r> = match place {
-        ItemPlace::Ready if header.fresh.count == 0 => return Box::new(std::iter::empty()),
-        ItemPlace::Ready => {
+        ItemStatus::Ready if header.fresh.count == 0 => return Box::new(std::iter::empty()),
+        ItemStatus::Ready => {
             let first = header.fresh.from.max(first_pack_of(next));
             Box::new(packs_from(reads, &keys, (room, queue), first))
         }
@@ -242,34 +244,34 @@ fn packed<'r>(
     };
     let items = packs.flat_map(move |pack| {
         let standing =
-            pack.and_then(|(first, pack)| standing_in(reads, &keys, (room, queue), place, first, &pack, next));
+            pack.and_then(|(first, pack)| pack_entries(reads, &keys, (room, queue), place, first, &pack, next));
         standing.map_or_else(|error| vec![Err(error)], |standing| standing.into_iter().map(Ok).collect())
     });
     Box::new(items.filter(move |standing| standing.as_ref().map_or(true, |standing| standing.key[..] >= from[..])))
 }
 
 /// Returns the oldest never-delivered item without options.
-pub(super) fn first_fresh(
+pub(super) fn first_undelivered(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     id: (RoomUid, QueueNumber),
     header: &QueueHeader,
 ) -> Result<Option<Item>, TableError> {
-    let first = packed(reads, *keys, id, header, ItemPlace::Ready, Vec::new()).next().transpose()?;
+    let first = packed(reads, *keys, id, header, ItemStatus::Ready, Vec::new()).next().transpose()?;
     Ok(first.and_then(|standing| standing.packed))
 }
 
 /// Returns the items of a pack that are in the given state, starting at item number `next`.
-fn standing_in(
+fn pack_entries(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     (room, queue): (RoomUid, QueueNumber),
-    place: ItemPlace,
+    place: ItemStatus,
     first: u64,
     pack: &Pack,
     next: u64,
-) -> Result<Vec<Standing>, TableError> {
-    let places = if place == ItemPlace::Ready { pack.fresh } else { pack.leased() };
+) -> Result<Vec<IndexEntry>, TableError> {
+    let places = if place == ItemStatus::Ready { pack.fresh } else { pack.leased() };
     let places: Vec<u32> = places.iter().filter(|place| first + u64::from(*place) >= next).collect();
     if places.is_empty() {
         return Ok(Vec::new());
@@ -279,25 +281,25 @@ fn standing_in(
     let stand = |at: u32| {
         let number = first + u64::from(at);
         let (key, value) = match pack.lease_of(at) {
-            None => (keys.ready(room, queue, 0, number), Past::default().encode()),
+            None => (keys.ready(room, queue, 0, number), DeliveryHistory::default().encode()),
             Some(lease) => {
                 let in_flight = pack.leases[lease].in_flight(pack.sizes[at as usize]);
                 (keys.in_flight(room, queue, number), in_flight.encode())
             }
         };
-        Standing { key: key.into(), value, number, packed: bodies.item(at) }
+        IndexEntry { key: key.into(), value, number, packed: bodies.item(at) }
     };
     Ok(places.into_iter().map(stand).collect())
 }
 
 /// Merges two sorted iterators into one sorted iterator.
 struct Merged<'r> {
-    one: Peekable<Stands<'r>>,
-    other: Peekable<Stands<'r>>,
+    one: Peekable<IndexEntries<'r>>,
+    other: Peekable<IndexEntries<'r>>,
 }
 
 impl Iterator for Merged<'_> {
-    type Item = Result<Standing, TableError>;
+    type Item = Result<IndexEntry, TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let other_first = match (self.one.peek(), self.other.peek()) {
@@ -309,20 +311,20 @@ impl Iterator for Merged<'_> {
     }
 }
 
-fn view(number: u64, place: ItemPlace, item: Item, key: &[u8], value: Bytes) -> Result<ItemView, TableError> {
+fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) -> Result<ItemView, TableError> {
     let (mut attempts, mut due, mut held) = (0, None, None);
     match place {
-        ItemPlace::Ready => attempts = Past::decode(value)?.attempts,
-        ItemPlace::Delayed => {
-            attempts = Past::decode(value)?.attempts;
+        ItemStatus::Ready => attempts = DeliveryHistory::decode(value)?.attempts,
+        ItemStatus::Delayed => {
+            attempts = DeliveryHistory::decode(value)?.attempts;
             due = Some(Keys::parse_time_and_item(key)?.0);
         }
-        ItemPlace::InFlight => {
+        ItemStatus::InFlight => {
             let in_flight = InFlight::decode(value)?;
             attempts = in_flight.attempt();
             held = Some((in_flight.consumer, in_flight.deadline));
         }
-        ItemPlace::Grouped => {}
+        ItemStatus::Grouped => {}
     }
     let Item { sender, send_time, revision, priority, expires, group, dead, item, .. } = item;
     Ok(ItemView {
@@ -363,7 +365,7 @@ pub fn held(
     let (id, mut held, mut bytes) = ((room, number), Vec::new(), 0);
     for items in ranges.into_iter().filter(|items| items.end > after.saturating_add(1)) {
         let position = after.max(items.start.saturating_sub(1)).to_be_bytes();
-        for standing in standing(reads, &keys, id, &header, ItemPlace::InFlight, Some(&position)) {
+        for standing in standing(reads, &keys, id, &header, ItemStatus::InFlight, Some(&position)) {
             if held.len() >= limit || bytes >= max_bytes {
                 return Ok(held);
             }
@@ -396,7 +398,7 @@ pub fn attempt_in_flight(
     let keys = Keys::new(group);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let position = item.saturating_sub(1).to_be_bytes();
-    let next = standing(reads, &keys, (room, number), &header, ItemPlace::InFlight, Some(&position)).next();
+    let next = standing(reads, &keys, (room, number), &header, ItemStatus::InFlight, Some(&position)).next();
     let found = next.transpose()?.filter(|standing| standing.number == item);
     found.map(|standing| InFlight::decode(standing.value).map(|in_flight| in_flight.attempt())).transpose()
 }

@@ -2,14 +2,14 @@
 
 use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
 
-use super::items::first_fresh;
+use super::items::first_undelivered;
 use super::named;
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
-use crate::queue::bury::dead_letter_name;
 use crate::queue::consumer::ConsumerRecord;
+use crate::queue::dead_letter::dead_letter_name;
 use crate::queue::header::METER_MS;
-use crate::queue::{Item, QueueHeader, Standing};
+use crate::queue::{Item, QueueHeader, QueueStatus};
 use crate::state::load;
 use crate::{QueueSettings, QueueState, QueueTotals, TableError, TableReads};
 
@@ -38,13 +38,13 @@ pub struct QueueView {
 impl QueueView {
     fn of(header: QueueHeader) -> Self {
         let (ready, suspects) = (header.ready(), header.suspects.len() as u64);
-        let is_deleted = header.standing == Standing::Deleted;
+        let is_deleted = header.standing == QueueStatus::Deleted;
         let QueueHeader { name, create_time, settings, leased, delayed, grouped, bytes, totals, .. } = header;
         QueueView { name, create_time, settings, ready, leased, delayed, suspects, grouped, bytes, totals, is_deleted }
     }
 
     /// True if the queue is active, has an item to deliver and is below its in-flight limit.
-    pub fn hands_out(&self) -> bool {
+    pub fn can_deliver(&self) -> bool {
         self.settings.state == QueueState::Active
             && self.ready + self.suspects > 0
             && self.leased < u64::from(self.settings.max_in_flight)
@@ -114,7 +114,7 @@ pub fn queue_stats(
             oldest = oldest.into_iter().chain(sent).min();
         }
     }
-    let fresh = first_fresh(reads, &keys, (room, number), &header)?;
+    let fresh = first_undelivered(reads, &keys, (room, number), &header)?;
     oldest = oldest.into_iter().chain(fresh.map(|item| item.send_time)).min();
     let flow = header.meter.last_at(clock);
     let rate = |count: u64| count as f64 * 1_000.0 / METER_MS as f64;

@@ -12,7 +12,7 @@ use crate::advance::Budget;
 use crate::codec::Record;
 use crate::document::delete::DroppedDocument;
 use crate::document::{DocumentHeader, former};
-use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, behind};
+use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, key_after};
 use crate::message::MessageLog;
 use crate::queue::{Backlog, QueueHeader};
 use crate::session::SessionRecord;
@@ -36,13 +36,13 @@ pub(crate) fn purge(
     budget: &mut Budget,
 ) -> Result<(), TableError> {
     state.unschedule(deadline, &Due::Purge(room));
-    let Step { doomed, documents, backlog, is_last } = next_step(state, room, budget.left().min(STEP_KEYS))?;
+    let Step { to_delete, documents, backlog, is_last } = next_step(state, room, budget.left().min(STEP_KEYS))?;
     state.count_backlog(backlog, Backlog::NONE);
-    budget.spend(doomed.len());
-    for Leaving { path, clients } in documents {
+    budget.spend(to_delete.len());
+    for PurgedDocument { path, clients } in documents {
         former::remember_clients(state, room, &path, clients)?;
     }
-    for (key, due) in doomed {
+    for (key, due) in to_delete {
         state.overlay.delete(key);
         for (deadline, due) in due {
             state.unschedule(deadline, &due);
@@ -60,9 +60,9 @@ pub(crate) fn purge(
 /// The data that one purge step removes.
 #[derive(Default)]
 struct Step {
-    doomed: Vec<Doomed>,
+    to_delete: Vec<KeyToDelete>,
     /// Removed documents that must be recorded as former documents.
-    documents: Vec<Leaving>,
+    documents: Vec<PurgedDocument>,
     /// Item counts of the removed queues.
     backlog: Backlog,
     /// True if this step removes all remaining data.
@@ -70,24 +70,24 @@ struct Step {
 }
 
 /// A document that is deleted with its room.
-struct Leaving {
+struct PurgedDocument {
     path: DocumentPath,
     clients: Vec<YjsClient>,
 }
 
 /// A key to remove, and the due entries that its record owns.
-type Doomed = (Vec<u8>, Vec<(Timestamp, Due)>);
+type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
     // At feature level 1, a step must end where it ends in version 0.1.0, regardless of its number of documents.
     let remembers_documents = state.level >= FeatureLevel(2);
     // Keep the labels until the last document is removed, because they contain the project and room name.
-    let from = if remembers_documents { behind(state.keys.room_labels(room)) } else { range.start };
+    let from = if remembers_documents { key_after(state.keys.room_labels(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {
         let has_read_enough = step.documents.len() >= STEP_DOCUMENTS || clients_read >= STEP_CLIENTS;
-        if step.doomed.len() >= most || bytes >= STEP_BYTES || has_read_enough {
+        if step.to_delete.len() >= most || bytes >= STEP_BYTES || has_read_enough {
             return Ok(step);
         }
         let (key, value) = pair?;
@@ -101,10 +101,10 @@ fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, Tabl
             let (document, header) = (state.keys.parse_document_number(&key)?, DocumentHeader::decode(value.clone())?);
             let clients = former::clients(state, room, document)?;
             clients_read += clients.len();
-            step.documents.push(Leaving { path: header.path, clients });
+            step.documents.push(PurgedDocument { path: header.path, clients });
         }
         let due = owned_due_entries(&state.keys, room, &key, value)?;
-        step.doomed.push((key.into(), due));
+        step.to_delete.push((key.into(), due));
     }
     step.is_last = true;
     Ok(step)

@@ -45,12 +45,12 @@ impl Apply for AttachSession {
         if state.active_room(self.room)?.is_none() {
             return Err(Refusal::RoomNotFound.into());
         }
-        let is_young = state.clock().since_ms(self.issued) + ISSUED_SLACK_MS < SESSION_EXPIRY_MS;
+        let is_recent = state.clock().since_ms(self.issued) + ISSUED_SLACK_MS < SESSION_EXPIRY_MS;
         match state.session(self.room, self.session)? {
             Some(record) if record.owner != self.owner => Err(Refusal::SessionForeign.into()),
             Some(record) if self.presented < record.used => Err(Refusal::Superseded.into()),
             Some(record) => Ok(self.take_over(state, record)),
-            None if is_young => {
+            None if is_recent => {
                 let record = SessionRecord::begin(state, self.room, self.session, self.owner.clone(), self.presented);
                 Ok(self.take_over(state, record))
             }

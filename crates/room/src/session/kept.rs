@@ -8,11 +8,11 @@ use conclave_types::{RoomUid, Sequence, SessionId};
 use super::SessionRecord;
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::state::{State, load};
-use crate::{Outcome, TableError, kept_outcome};
+use crate::{Outcome, TableError, stored_outcome};
 
 /// Sequence range and number of the outcomes stored under one key, all from the same log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct KeptRange {
+pub(crate) struct OutcomeRange {
     pub first: Sequence,
     pub last: Sequence,
     pub count: u32,
@@ -32,7 +32,7 @@ impl OpenOutcomes {
     /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
-        let outcome = self.encoded.short(|writer| kept_outcome::write(outcome, writer))?;
+        let outcome = self.encoded.short(|writer| stored_outcome::write(outcome, writer))?;
         self.outcomes.push((sequence, outcome));
         Ok(())
     }
@@ -45,8 +45,8 @@ impl OpenOutcomes {
         self.outcomes.last().map_or(Sequence(0), |(sequence, _)| *sequence)
     }
 
-    pub fn range(&self) -> KeptRange {
-        KeptRange { first: self.first(), last: self.last(), count: self.outcomes.len() as u32 }
+    pub fn range(&self) -> OutcomeRange {
+        OutcomeRange { first: self.first(), last: self.last(), count: self.outcomes.len() as u32 }
     }
 
     fn find(&self, sequence: Sequence) -> Option<Bytes> {
@@ -93,10 +93,10 @@ pub(crate) fn find(
     let range = record.kept.iter().find(|range| (range.first..=range.last).contains(&sequence));
     if let (None, Some(range)) = (&kept, range) {
         let stored: Option<OpenOutcomes> =
-            load(&state.overlay, &state.keys.kept_outcomes(room, session, range.first.0))?;
+            load(&state.overlay, &state.keys.stored_outcomes(room, session, range.first.0))?;
         kept = stored.ok_or_else(|| damaged(OpenOutcomes::NAME, "missing"))?.find(sequence);
     }
-    kept.map(kept_outcome::decode).transpose()
+    kept.map(stored_outcome::decode).transpose()
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub(crate) struct Sends {
 }
 
 /// One or more sends of items without options, from a session to a queue in the session's own room.
-struct PlainSend<'a> {
+struct SimpleSend<'a> {
     frame: &'a SessionFrame,
     queue: &'a QueueName,
     sender: &'a ParticipantName,
@@ -35,8 +35,8 @@ struct PlainSend<'a> {
     frames: usize,
 }
 
-impl PlainSend<'_> {
-    fn of(command: &Command) -> Option<PlainSend<'_>> {
+impl SimpleSend<'_> {
+    fn of(command: &Command) -> Option<SimpleSend<'_>> {
         let Command { origin: Origin::Session(frame), operation } = command else { return None };
         let (room, queue, sender, items) = match operation {
             Operation::SendItems(SendItems { room, queue, sender, items, options, .. }) if options.is_empty() => {
@@ -46,7 +46,7 @@ impl PlainSend<'_> {
             _ => return None,
         };
         let frames = command.outcomes();
-        (*room == frame.room && !items.is_empty()).then_some(PlainSend { frame, queue, sender, items, frames })
+        (*room == frame.room && !items.is_empty()).then_some(SimpleSend { frame, queue, sender, items, frames })
     }
 }
 
@@ -58,9 +58,9 @@ impl Sends {
         command: &Command,
         next: Option<&Command>,
     ) -> Result<Option<Sends>, TableError> {
-        let Some(PlainSend { frame, queue: name, frames, .. }) = PlainSend::of(command) else { return Ok(None) };
+        let Some(SimpleSend { frame, queue: name, frames, .. }) = SimpleSend::of(command) else { return Ok(None) };
         let is_run = frames > 1;
-        if !is_run && next.and_then(PlainSend::of).is_none_or(|next| next.frame.session != frame.session) {
+        if !is_run && next.and_then(SimpleSend::of).is_none_or(|next| next.frame.session != frame.session) {
             return Ok(None);
         }
         let Some(room) = state.active_room(frame.room)? else { return Ok(None) };
@@ -75,14 +75,14 @@ impl Sends {
         if !sends.fits(command) || !(is_run || next.is_some_and(|next| sends.fits(next))) {
             return Ok(None);
         }
-        state.begin_kept();
+        state.begin_without_savepoint();
         sends.outcomes = std::mem::take(state.open_outcomes(frame.room, frame.session));
         Ok(Some(sends))
     }
 
     /// True if the command can join this run and cannot be refused.
     pub fn fits(&self, command: &Command) -> bool {
-        let Some(PlainSend { frame, queue, sender, items, frames }) = PlainSend::of(command) else { return false };
+        let Some(SimpleSend { frame, queue, sender, items, frames }) = SimpleSend::of(command) else { return false };
         frame.session == self.frame.session
             && frame.room == self.frame.room
             && frame.attachment == self.frame.attachment
@@ -102,7 +102,7 @@ impl Sends {
         command: Command,
         outcomes: &mut Vec<Outcome>,
     ) -> Result<(), TableError> {
-        let Some(PlainSend { frame, sender, items, frames, .. }) = PlainSend::of(&command) else {
+        let Some(SimpleSend { frame, sender, items, frames, .. }) = SimpleSend::of(&command) else {
             return Err(TableError("a run of sends took what is none".to_owned()));
         };
         let mut last = frame.sequence;
@@ -111,7 +111,7 @@ impl Sends {
             self.room.revision = revision;
             let first_item = self.queue.header.last_item + 1;
             for item in sent {
-                self.queue.append_plain(state, sender, revision, item)?;
+                self.queue.append_without_options(state, sender, revision, item)?;
             }
             let outcome = Outcome::Sent { first_item, revision, duplicates: Vec::new() };
             last = Sequence(frame.sequence.0 + step);

@@ -19,9 +19,9 @@ use crate::document::{DocumentClock, DocumentHeader};
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag};
 use crate::memory::MemoryTables;
 use crate::message::{MessageLog, MessageRecord};
-use crate::queue::{Backlog, Standing};
+use crate::queue::{Backlog, QueueStatus};
 use crate::room::{RoomHeader, RoomState};
-use crate::session::{KeptRange, OpenOutcomes, SessionRecord};
+use crate::session::{OpenOutcomes, OutcomeRange, SessionRecord};
 use crate::state::ShardHeader;
 
 use queues::QueueTables;
@@ -33,7 +33,7 @@ struct Seen {
     queues: BTreeMap<QueueId, QueueTables>,
     queue_names: BTreeMap<(RoomUid, QueueName), QueueNumber>,
     sessions: BTreeMap<(RoomUid, SessionId), SessionRecord>,
-    kept: BTreeMap<(RoomUid, SessionId), Vec<KeptRange>>,
+    kept: BTreeMap<(RoomUid, SessionId), Vec<OutcomeRange>>,
     due: BTreeSet<(Timestamp, Vec<u8>)>,
     rooms: BTreeSet<RoomUid>,
     active: BTreeMap<RoomUid, RoomHeader>,
@@ -141,7 +141,7 @@ fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
 /// Checks that each queue that is not deleted has exactly one name, and a number that the room allocated.
 fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     let of_room = |((of, number), tables): (&QueueId, &QueueTables)| {
-        let queue = tables.header.as_ref().filter(|queue| *of == room && queue.standing != Standing::Deleted)?;
+        let queue = tables.header.as_ref().filter(|queue| *of == room && queue.standing != QueueStatus::Deleted)?;
         Some((queue.name.clone(), *number))
     };
     let queues: BTreeMap<QueueName, QueueNumber> = seen.queues.iter().filter_map(of_room).collect();
@@ -151,8 +151,8 @@ fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     let headers =
         seen.queues.iter().filter(|((of, _), _)| *of == room).filter_map(|(_, tables)| tables.header.as_ref());
     let count = |standing| headers.clone().filter(|queue| queue.standing == standing).count();
-    assert_eq!(header.live_queues as usize, count(Standing::Counted));
-    assert_eq!(header.deleted_queues as usize, count(Standing::Deleted));
+    assert_eq!(header.live_queues as usize, count(QueueStatus::Counted));
+    assert_eq!(header.deleted_queues as usize, count(QueueStatus::Deleted));
     for queue in headers {
         let before = queue.last_item - queue.totals.sent;
         assert!(before <= header.last_item, "{} begins with an item that no queue before it had", queue.name);
@@ -261,7 +261,7 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
     } else if tag == Tag::Session as u8 {
         let id = SessionId(rest.try_into().unwrap());
         seen.sessions.insert((room, id), SessionRecord::decode(value).unwrap());
-    } else if tag == Tag::KeptOutcomes as u8 {
+    } else if tag == Tag::StoredOutcomes as u8 {
         let id = SessionId(rest[..16].try_into().unwrap());
         let outcomes = OpenOutcomes::decode(value).unwrap();
         assert_eq!(rest[16..], outcomes.first().0.to_be_bytes());

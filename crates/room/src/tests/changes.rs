@@ -127,7 +127,7 @@ fn resent_frame_emits_no_effects() {
 fn expired_leases_emit_a_change_event_at_the_new_revision() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
-    shard.lease_apart(2);
+    shard.lease_to_separate_consumers(2);
     shard.wait(30_001);
     let applied = shard.entry(vec![advance(512).into()]);
     let told = changes(applied.effects);

@@ -81,7 +81,7 @@ impl Shard {
     }
 
     /// Leases `count` items, each to a different consumer, so that the leases expire independently.
-    pub fn lease_apart(&mut self, count: usize) {
+    pub fn lease_to_separate_consumers(&mut self, count: usize) {
         for consumer in 0..count {
             let deliveries = leased(self.run(lease_for(&format!("worker {consumer}"), 1, 0)));
             assert_eq!(deliveries.len(), 1);

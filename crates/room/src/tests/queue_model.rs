@@ -16,13 +16,13 @@ use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
 use crate::operation::LeaseItems;
 use crate::queue::{AckedBlock, QueueHeader, block_of};
-use crate::read::{self, ItemPlace, ItemView};
+use crate::read::{self, ItemStatus, ItemView};
 use crate::{
     Effect, ItemOptions, NotBefore, Operation, Outcome, Overflow, QueueState, Receiver, SettingsPatch, StreamEvent,
     TableReads,
 };
 
-use plain::{How, Plain, Receive, STREAM};
+use plain::{Model, Receive, STREAM, Settlement};
 
 /// Queue names. The other queues can be configured to use the first as their dead-letter queue.
 const QUEUES: [&str; 4] = ["graves", "jobs", "other", "jobs.dead"];
@@ -36,7 +36,7 @@ enum Step {
     Lease(Receive),
     /// Settles deliveries that are in flight or were issued earlier, and optionally one that was never issued.
     Settle {
-        how: How,
+        how: Settlement,
         picks: Vec<(bool, Index)>,
         forged: Option<(u64, u32)>,
     },
@@ -61,14 +61,14 @@ enum Step {
 
 /// Kind of scenario that a random test run generates.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum About {
+enum Scenario {
     /// One queue, covering order, leases, delays, expiry, deduplication and limits.
     One,
     /// Several queues, covering groups, dead letters and moves between queues.
     Many,
 }
 
-fn options(about: About) -> impl Strategy<Value = ItemOptions> {
+fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     let not_before = prop_oneof![
         6 => Just(NotBefore::Now),
         1 => (0..400u64).prop_map(NotBefore::After),
@@ -76,9 +76,9 @@ fn options(about: About) -> impl Strategy<Value = ItemOptions> {
     ];
     let priority = prop_oneof![2 => Just(0u8), 1 => Just(4), 1 => Just(9)];
     let ttl_ms = prop::option::weighted(0.2, 1..600u64);
-    let group = match about {
-        About::One => Just(None).boxed(),
-        About::Many => prop::option::weighted(0.7, select(vec!["g", "h", ""]).prop_map(Bytes::from)).boxed(),
+    let group = match scenario {
+        Scenario::One => Just(None).boxed(),
+        Scenario::Many => prop::option::weighted(0.7, select(vec!["g", "h", ""]).prop_map(Bytes::from)).boxed(),
     };
     let message_id = prop::option::weighted(0.2, select(vec!["m", "n", "o"]).prop_map(Bytes::from));
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
@@ -144,21 +144,21 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
     ]
 }
 
-fn step(about: About) -> impl Strategy<Value = Step> {
+fn step(scenario: Scenario) -> impl Strategy<Value = Step> {
     // Picks the weight of a step for the one-queue or the many-queue scenario.
-    let weight = |one, many| if about == About::One { one } else { many };
+    let weight = |one, many| if scenario == Scenario::One { one } else { many };
     let how = prop_oneof![
-        weight(4, 3) => Just(How::Ack),
-        3 => prop::option::weighted(0.4, 0..200u64).prop_map(How::Nack),
-        1 => prop::option::weighted(0.4, 0..200u64).prop_map(How::Release),
-        weight(1, 4) => Just(How::Reject),
-        2 => (1..400u64).prop_map(How::Extend),
+        weight(4, 3) => Just(Settlement::Ack),
+        3 => prop::option::weighted(0.4, 0..200u64).prop_map(Settlement::Nack),
+        1 => prop::option::weighted(0.4, 0..200u64).prop_map(Settlement::Release),
+        weight(1, 4) => Just(Settlement::Reject),
+        2 => (1..400u64).prop_map(Settlement::Extend),
     ];
     let picks = prop::collection::vec((prop::bool::weighted(0.8), any::<Index>()), 1..5);
     let forged = prop::option::weighted(0.1, (0..12u64, 0..4u32));
     let to = prop::option::weighted(0.5, select(&QUEUES[..]));
     prop_oneof![
-        6 => prop::collection::vec(options(about), 1..5).prop_map(Step::Send),
+        6 => prop::collection::vec(options(scenario), 1..5).prop_map(Step::Send),
         7 => receive().prop_map(Step::Lease),
         7 => (how, picks, forged).prop_map(|(how, picks, forged)| Step::Settle { how, picks, forged }),
         2 => (select(&CONSUMERS[..]), select(&EVENTS[..]))
@@ -174,18 +174,18 @@ fn step(about: About) -> impl Strategy<Value = Step> {
     ]
 }
 
-fn steps(about: About) -> impl Strategy<Value = Vec<(&'static str, Step)>> {
-    let queue = match about {
-        About::One => Just("jobs").boxed(),
-        About::Many => prop_oneof![5 => Just("jobs"), 3 => Just("other"), 3 => select(&QUEUES[..])].boxed(),
+fn steps(scenario: Scenario) -> impl Strategy<Value = Vec<(&'static str, Step)>> {
+    let queue = match scenario {
+        Scenario::One => Just("jobs").boxed(),
+        Scenario::Many => prop_oneof![5 => Just("jobs"), 3 => Just("other"), 3 => select(&QUEUES[..])].boxed(),
     };
-    prop::collection::vec((queue, step(about)), 1..60)
+    prop::collection::vec((queue, step(scenario)), 1..60)
 }
 
 /// A shard and its model, to which the same steps are applied.
-struct Both {
+struct ShardAndModel {
     shard: Shard,
-    plain: Plain,
+    plain: Model,
     /// All deliveries that were ever issued, by queue.
     issued: BTreeMap<String, Vec<(u64, u32)>>,
     /// Number of unique bodies generated. `items` is the number of them that became items.
@@ -195,12 +195,12 @@ struct Both {
 
 type Seen = BTreeMap<String, BTreeMap<u64, ItemView>>;
 
-impl Both {
+impl ShardAndModel {
     fn new() -> Self {
         let shard = Shard::with_room();
         let revision = shard.revision();
-        let plain = Plain { now: shard.now, revision, ..Plain::default() };
-        Both { shard, plain, issued: BTreeMap::new(), bodies: 0, items: 0 }
+        let plain = Model { now: shard.now, revision, ..Model::default() };
+        ShardAndModel { shard, plain, issued: BTreeMap::new(), bodies: 0, items: 0 }
     }
 
     /// Reads every item of every queue from the shard, with its state.
@@ -209,7 +209,7 @@ impl Both {
         let mut seen = Seen::new();
         for queue in read::list_queues(tables, GROUP, ROOM, None, 99).unwrap() {
             let items = seen.entry(queue.name.to_string()).or_default();
-            for place in [ItemPlace::Ready, ItemPlace::InFlight, ItemPlace::Delayed, ItemPlace::Grouped] {
+            for place in [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped] {
                 for view in self.page(queue.name.as_str(), place, None, 999).0 {
                     assert!(items.insert(view.number, view).is_none());
                 }
@@ -221,7 +221,7 @@ impl Both {
     fn page(
         &self,
         name: &str,
-        place: ItemPlace,
+        place: ItemStatus,
         after: Option<&[u8]>,
         limit: usize,
     ) -> (Vec<ItemView>, Option<Vec<u8>>) {
@@ -233,7 +233,7 @@ impl Both {
     fn ready(&self, name: &str) -> Vec<u64> {
         let (mut ready, mut after) = (Vec::new(), None);
         loop {
-            let (some, position) = self.page(name, ItemPlace::Ready, after.as_deref(), 2);
+            let (some, position) = self.page(name, ItemStatus::Ready, after.as_deref(), 2);
             ready.extend(some.iter().map(|view| view.number));
             match position {
                 Some(position) => after = Some(position),
@@ -316,7 +316,7 @@ impl Both {
                 self.expect(on(name, cancel(&items)), expected)
             }
             Step::Move { to, most } => {
-                let expected = self.plain.carry(name, to, most);
+                let expected = self.plain.move_ready_items(name, to, most);
                 self.expect(on(name, move_items(to, most)), expected)
             }
             Step::Purge(most) => {
@@ -358,7 +358,7 @@ impl Both {
         if let Operation::LeaseItems(LeaseItems { consumer, take, window, .. }) = &mut operation {
             (*consumer, *take, *window) = (receive.consumer.clone(), receive.take, receive.window);
         }
-        let done: BTreeSet<Bytes> = self.plain.fates.keys().cloned().collect();
+        let done: BTreeSet<Bytes> = self.plain.item_ends.keys().cloned().collect();
         let expected = self.plain.lease(name, receive);
         let applied = self.shard.entry(vec![operation.into()]);
         let deliveries = leased(applied.outcomes[0].clone());
@@ -370,7 +370,13 @@ impl Both {
         applied.effects
     }
 
-    fn settle(&mut self, name: &str, how: &How, picks: &[(bool, Index)], forged: Option<(u64, u32)>) -> Vec<Effect> {
+    fn settle(
+        &mut self,
+        name: &str,
+        how: &Settlement,
+        picks: &[(bool, Index)],
+        forged: Option<(u64, u32)>,
+    ) -> Vec<Effect> {
         let out = self.plain.queues.get(name).map(|queue| queue.deliveries()).unwrap_or_default();
         let ever = self.issued.get(name).cloned().unwrap_or_default();
         let pick = |(is_out, index): &(bool, Index)| {
@@ -380,11 +386,11 @@ impl Both {
         let of: Vec<_> = picks.iter().filter_map(pick).chain(forged).collect();
         let expected = self.plain.settle(name, &deliveries(&of), how);
         let operation = match how {
-            How::Ack => ack(&of),
-            How::Nack(delay) => nack(&of, *delay),
-            How::Release(delay) => release(&of, *delay),
-            How::Reject => reject(&of),
-            How::Extend(ms) => extend(&of, *ms),
+            Settlement::Ack => ack(&of),
+            Settlement::Nack(delay) => nack(&of, *delay),
+            Settlement::Release(delay) => release(&of, *delay),
+            Settlement::Reject => reject(&of),
+            Settlement::Extend(ms) => extend(&of, *ms),
         };
         self.expect(on(name, operation), expected)
     }
@@ -438,13 +444,13 @@ impl Both {
                     Receive { most: 128, lease_ms: 1_000, consumer, receiver: 9, again: false, take: false, window: 0 };
                 self.run(&name, Step::Lease(receive));
                 let all = self.plain.queues[&name].deliveries();
-                let expected = self.plain.settle(&name, &deliveries(&all), &How::Ack);
+                let expected = self.plain.settle(&name, &deliveries(&all), &Settlement::Ack);
                 self.expect(on(&name, ack(&all)), expected);
                 self.compare();
                 assert!(self.plain.queues[&name].items.len() < before, "{name} hands out nothing");
             }
         }
-        assert_eq!(self.plain.fates.len(), self.items, "an item met no end");
+        assert_eq!(self.plain.item_ends.len(), self.items, "an item met no end");
         // All remaining records must expire eventually.
         self.run("jobs", Step::Wait(20 * MINUTE));
         self.advance_fully();
@@ -455,15 +461,15 @@ impl Both {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn a_queue_behaves_like_its_model(steps in steps(About::One)) {
-        let mut both = Both::new();
+    fn a_queue_behaves_like_its_model(steps in steps(Scenario::One)) {
+        let mut both = ShardAndModel::new();
         steps.into_iter().for_each(|(name, step)| both.run(name, step));
         both.drain();
     }
 
     #[test]
-    fn groups_and_dead_letters_behave_like_their_model(steps in steps(About::Many)) {
-        let mut both = Both::new();
+    fn groups_and_dead_letters_behave_like_their_model(steps in steps(Scenario::Many)) {
+        let mut both = ShardAndModel::new();
         steps.into_iter().for_each(|(name, step)| both.run(name, step));
         both.drain();
     }

@@ -1,11 +1,11 @@
 //! Queue tests, grouped by operation.
 
-mod carrying;
 mod consumer_crashes;
 mod dead_letters;
 mod deleting;
 mod groups;
 mod leases;
+mod move_cancel_purge;
 mod reads;
 mod sending;
 mod settings;

@@ -309,7 +309,7 @@ fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
     let keys = Keys::new(GROUP);
     let tag = |key: &[u8]| keys.parse_room_data(key).map_or(0, |(tag, _)| tag);
     let mut dump = tables.dump();
-    dump.retain(|key, _| tag(key) != Tag::KeptOutcomes as u8 && !keys.local_all().contains(key));
+    dump.retain(|key, _| tag(key) != Tag::StoredOutcomes as u8 && !keys.local_all().contains(key));
     for (key, value) in &mut dump {
         if tag(key) == Tag::Session as u8 {
             let record = SessionRecord::decode(value.clone()).unwrap();
@@ -358,7 +358,7 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
 
 /// Applies the steps in three ways and compares the results: in one batch, one by one, and split as the steps specify.
 /// Returns the first and the last of those states.
-fn alike_however_divided(steps: &[Step]) -> Result<(MemoryTables, MemoryTables), TestCaseError> {
+fn assert_same_state_for_any_split(steps: &[Step]) -> Result<(MemoryTables, MemoryTables), TestCaseError> {
     let (whole, outcomes) = run(steps, |_| false, |_| false, false, false, true);
     let (single, single_outcomes) = run(steps, |_| true, |_| true, true, true, false);
     let (divided, divided_outcomes) = run(steps, |step| step.2, |step| step.3, true, false, false);
@@ -373,7 +373,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
     #[test]
     fn division_into_entries_and_batches_changes_nothing(steps in prop::collection::vec(step(), 1..80)) {
-        let (whole, divided) = alike_however_divided(&steps)?;
+        let (whole, divided) = assert_same_state_for_any_split(&steps)?;
         for number in 1..4 {
             let room = RoomUid { slot: SLOT, number: RoomNumber(number) };
             let documents = |tables| read::list_documents(tables, GROUP, room, None, 9).unwrap();
@@ -387,7 +387,7 @@ proptest! {
 
     #[test]
     fn merged_sends_give_the_same_state_as_separate_sends(steps in sends()) {
-        alike_however_divided(&steps)?;
+        assert_same_state_for_any_split(&steps)?;
     }
 
     #[test]

@@ -110,7 +110,7 @@ fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
     reason = "a stopwatch beside the state machine, not in it"
 )]
 #[expect(clippy::print_stdout, reason = "a number for whoever runs it with --nocapture")]
-fn tell_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
+fn print_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
     let mut shard = Shard::with_room();
     let mut fastest = f64::MAX;
     for batch in 0..60u64 {
@@ -130,15 +130,15 @@ fn tell_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
 
 #[test]
 fn print_duration_of_each_operation() {
-    tell_speed("push, one document, one client", |clock| push("d", &[(1, clock, clock + 1)]));
-    tell_speed("push, one document, 16 clients", |number| {
+    print_speed("push, one document, one client", |clock| push("d", &[(1, clock, clock + 1)]));
+    print_speed("push, one document, 16 clients", |number| {
         let clock = number / 16;
         push("d", &[(number % 16, clock, clock + 1)])
     });
-    tell_speed("push, 256 documents", |number| {
+    print_speed("push, 256 documents", |number| {
         let clock = number / 256;
         push(&format!("folder/document-{}", number % 256), &[(1, clock, clock + 1)])
     });
-    tell_speed("post", |_| post("a message of some thirty bytes"));
-    tell_speed("send", |_| send(&["an item of some thirty bytes.."]));
+    print_speed("post", |_| post("a message of some thirty bytes"));
+    print_speed("send", |_| send(&["an item of some thirty bytes.."]));
 }

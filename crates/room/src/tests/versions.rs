@@ -66,8 +66,8 @@ fn sweep_all(shard: &mut Shard, limit: usize) {
     }
 }
 
-fn pasts(shard: &Shard) -> usize {
-    let range = crate::keys::Keys::new(GROUP).pasts_beyond(ROOM, DOCUMENT, Revision(0));
+fn archive_chunks(shard: &Shard) -> usize {
+    let range = crate::keys::Keys::new(GROUP).archives_after(ROOM, DOCUMENT, Revision(0));
     shard.tables.scan(&range.start, &range.end).count()
 }
 
@@ -190,15 +190,15 @@ fn version_content_survives_document_compaction() {
         compact(&mut shard, upto);
         assert_eq!((content(&shard, 6), content(&shard, 8)), ("abcd".into(), "abcde".into()), "a base up to {upto}");
     }
-    assert_eq!(pasts(&shard), 2, "one for each base that came between or over the versions");
+    assert_eq!(archive_chunks(&shard), 2, "one for each base that came between or over the versions");
     shard.run(delete_version("d", 6));
     sweep_all(&mut shard, 1);
-    assert_eq!((pasts(&shard), content(&shard, 8)), (1, "abcde".into()));
+    assert_eq!((archive_chunks(&shard), content(&shard, 8)), (1, "abcde".into()));
     shard.run(delete_version("d", 8));
     write(&mut shard, "g");
     let upto = shard.document("d").unwrap().revision.0;
     compact(&mut shard, upto);
-    assert_eq!(pasts(&shard), 0, "the next base takes along what is left over");
+    assert_eq!(archive_chunks(&shard), 0, "the next base takes along what is left over");
 }
 
 #[test]
@@ -294,6 +294,6 @@ proptest! {
         // No archive remains that no version needs.
         numbers(&shard).into_iter().for_each(|version| drop(shard.run(delete_version("d", version))));
         sweep_all(&mut shard, 2);
-        prop_assert_eq!(pasts(&shard), 0);
+        prop_assert_eq!(archive_chunks(&shard), 0);
     }
 }

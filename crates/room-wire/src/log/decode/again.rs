@@ -11,13 +11,13 @@ use super::{Decoded, Decoder, unknown};
 
 /// Index of the last command of each kind whose fields a later command may reuse.
 #[derive(Default)]
-pub(super) struct Before {
+pub(super) struct PreviousCommands {
     frame: Option<usize>,
     send: Option<usize>,
     push: Option<usize>,
 }
 
-impl Before {
+impl PreviousCommands {
     pub(super) fn note(&mut self, index: usize, command: &Command) {
         if matches!(command.origin, Origin::Session(_)) {
             self.frame = Some(index);
@@ -30,11 +30,11 @@ impl Before {
     }
 }
 
-const NOTHING_BEFORE: Malformed = Malformed("it repeats what no command before it says");
+const NO_PREVIOUS_COMMAND: Malformed = Malformed("it repeats what no command before it says");
 
 impl Decoder<'_> {
     fn earlier(&self, index: Option<usize>) -> Decoded<&Command> {
-        Ok(index.and_then(|index| self.commands.get(index)).ok_or(NOTHING_BEFORE)?)
+        Ok(index.and_then(|index| self.commands.get(index)).ok_or(NO_PREVIOUS_COMMAND)?)
     }
 
     pub(super) fn session_again(&self, body: &[u8]) -> Decoded<Origin> {
@@ -47,7 +47,7 @@ impl Decoder<'_> {
             }
         }
         let Origin::Session(before) = &self.earlier(self.before.frame)?.origin else {
-            return Err(NOTHING_BEFORE.into());
+            return Err(NO_PREVIOUS_COMMAND.into());
         };
         let step = |from: Sequence, step: u64| {
             from.0.checked_add(step).map(Sequence).ok_or(Malformed("a step leads over 64 bits"))
@@ -70,7 +70,7 @@ impl Decoder<'_> {
         let Operation::SendItems(SendItems { room, queue, create, sender, .. }) =
             &self.earlier(self.before.send)?.operation
         else {
-            return Err(NOTHING_BEFORE.into());
+            return Err(NO_PREVIOUS_COMMAND.into());
         };
         Ok(Operation::SendItems(SendItems {
             room: *room,
@@ -96,7 +96,7 @@ impl Decoder<'_> {
         let Operation::PushUpdate(PushUpdate { room, path, create, author, .. }) =
             &self.earlier(self.before.push)?.operation
         else {
-            return Err(NOTHING_BEFORE.into());
+            return Err(NO_PREVIOUS_COMMAND.into());
         };
         Ok(Operation::PushUpdate(PushUpdate {
             room: *room,

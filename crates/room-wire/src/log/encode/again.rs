@@ -7,13 +7,13 @@ use super::{added_bytes, bytes, clocks, element, nested, required_bytes, uint};
 
 /// The last session frame, send and push, whose fields a later command may reuse.
 #[derive(Default)]
-pub(super) struct Before<'a> {
+pub(super) struct PreviousCommands<'a> {
     frame: Option<&'a SessionFrame>,
     send: Option<&'a Operation>,
     push: Option<&'a Operation>,
 }
 
-impl<'a> Before<'a> {
+impl<'a> PreviousCommands<'a> {
     pub(super) fn note(&mut self, command: &'a Command) {
         if let Origin::Session(frame) = &command.origin {
             self.frame = Some(frame);

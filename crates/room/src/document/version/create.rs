@@ -55,15 +55,15 @@ impl Apply for CreateVersion {
         };
         let revision = state.next_revision(room)?;
         known.push((revision, version.clone()));
-        let gone = thin::gone(&known, state.clock());
-        known.retain(|(revision, _)| !gone.contains(revision));
+        let versions_to_delete = thin::versions_to_delete(&known, state.clock());
+        known.retain(|(revision, _)| !versions_to_delete.contains(revision));
         let saved = known.iter().filter(|(_, version)| !version.automatic).count();
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
         // Versions still over the limits were saved by users, so only users may delete them.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
             return Err(Refusal::VersionLimit.into());
         }
-        for revision in gone {
+        for revision in versions_to_delete {
             state.overlay.delete(state.keys.document_version(room, number, revision));
         }
         state.overlay.put(state.keys.document_version(room, number, revision), version.encode());

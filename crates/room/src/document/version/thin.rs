@@ -19,8 +19,8 @@ fn slot_ms(age_ms: u64) -> u64 {
 }
 
 /// Returns the automatic versions to delete. `versions` is ordered oldest first, and the newest version is always kept.
-pub fn gone(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revision> {
-    let (mut gone, mut kept) = (Vec::new(), 0);
+pub fn versions_to_delete(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revision> {
+    let (mut versions_to_delete, mut kept) = (Vec::new(), 0);
     let mut bytes: u64 = versions.iter().map(|(_, version)| version.bytes).sum();
     let mut newer: Option<Timestamp> = None;
     let automatic = versions.iter().rev().filter(|(_, version)| version.automatic);
@@ -29,7 +29,7 @@ pub fn gone(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revis
         let slot = slot_ms(now.since_ms(version.create_time));
         let is_spare = newer.is_some_and(|newer| newer.0 / slot == version.create_time.0 / slot);
         if is_spare || kept == MAX_AUTOMATIC_VERSIONS {
-            gone.push(*revision);
+            versions_to_delete.push(*revision);
             bytes -= version.bytes;
         } else {
             kept += 1;
@@ -42,8 +42,8 @@ pub fn gone(versions: &[(Revision, VersionRecord)], now: Timestamp) -> Vec<Revis
     while bytes > MAX_VERSIONS_BYTES
         && let Some((revision, of_version)) = left.pop().filter(|(revision, _)| Some(*revision) != newest)
     {
-        gone.push(revision);
+        versions_to_delete.push(revision);
         bytes -= of_version;
     }
-    gone
+    versions_to_delete
 }

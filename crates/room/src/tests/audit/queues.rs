@@ -10,11 +10,11 @@ use conclave_types::{RoomUid, Timestamp};
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber, QueueTimer, Tag};
 use crate::queue::consumer::ConsumerRecord;
+use crate::queue::delivery_history::MAX_FAILURES;
 use crate::queue::item::{DelayedUntil, ItemGroup, SentMessage};
 use crate::queue::pack::{Bodies, Pack};
-use crate::queue::story::MAX_FAILURES;
 use crate::queue::suspects::{MAX_SUSPECTS, Suspect};
-use crate::queue::{AckedBlock, InFlight, Item, Past, QueueHeader};
+use crate::queue::{AckedBlock, DeliveryHistory, InFlight, Item, QueueHeader};
 
 /// Maximum delay between a deadline and the queue timer that handles it.
 const SPACING_MS: u64 = 20;
@@ -27,9 +27,9 @@ pub(super) struct QueueTables {
     bodies: BTreeMap<u64, Bodies>,
     /// Packed items that were never delivered.
     fresh: BTreeSet<u64>,
-    ready: BTreeMap<u64, (Vec<u8>, Past)>,
+    ready: BTreeMap<u64, (Vec<u8>, DeliveryHistory)>,
     in_flight: BTreeMap<u64, InFlight>,
-    delayed: BTreeMap<u64, (Timestamp, Past)>,
+    delayed: BTreeMap<u64, (Timestamp, DeliveryHistory)>,
     delayed_until: BTreeMap<u64, Timestamp>,
     /// Full keys of the items that wait in a group, by item number.
     grouped: BTreeMap<u64, Vec<u8>>,
@@ -62,12 +62,12 @@ impl QueueTables {
         } else if tag == Tag::Bodies as u8 {
             add(&mut self.bodies, item(), Bodies::decode(value).unwrap());
         } else if tag == Tag::Ready as u8 {
-            add(&mut self.ready, item(), (key.to_vec(), Past::decode(value).unwrap()));
+            add(&mut self.ready, item(), (key.to_vec(), DeliveryHistory::decode(value).unwrap()));
         } else if tag == Tag::InFlight as u8 {
             add(&mut self.in_flight, item(), InFlight::decode(value).unwrap());
         } else if tag == Tag::Delayed as u8 {
             let (due, item) = Keys::parse_time_and_item(key).unwrap();
-            add(&mut self.delayed, item, (due, Past::decode(value).unwrap()));
+            add(&mut self.delayed, item, (due, DeliveryHistory::decode(value).unwrap()));
         } else if tag == Tag::DelayedUntil as u8 {
             add(&mut self.delayed_until, item(), DelayedUntil::decode(value).unwrap().0);
         } else if tag == Tag::Grouped as u8 {
@@ -144,16 +144,17 @@ impl QueueTables {
         assert_eq!(due, self.delayed_until);
         for (number, in_flight) in &self.in_flight {
             let item = &self.items[number];
-            assert_eq!((in_flight.bytes, in_flight.is_special), (item.item.len() as u64, item.is_special()));
+            assert_eq!((in_flight.bytes, in_flight.has_options), (item.item.len() as u64, item.has_options()));
             assert!(in_flight.attempt() > 0);
         }
-        let waiting = self.ready.values().map(|(_, past)| past).chain(self.delayed.values().map(|(_, past)| past));
-        for past in waiting.chain(self.in_flight.values().map(|in_flight| &in_flight.past)) {
-            let attempts = past.failures.len() - past.shared_losses();
-            assert!(past.failures.len() <= MAX_FAILURES && attempts <= past.tries() as usize);
-            assert!(past.released <= past.attempts);
-            assert!(past.failures.is_sorted_by(|a, b| a.attempt < b.attempt && a.time <= b.time));
-            assert!(past.failures.iter().all(|failure| failure.attempt <= past.attempts));
+        let waiting =
+            self.ready.values().map(|(_, history)| history).chain(self.delayed.values().map(|(_, history)| history));
+        for history in waiting.chain(self.in_flight.values().map(|in_flight| &in_flight.history)) {
+            let attempts = history.failures.len() - history.shared_losses();
+            assert!(history.failures.len() <= MAX_FAILURES && attempts <= history.tries() as usize);
+            assert!(history.released <= history.attempts);
+            assert!(history.failures.is_sorted_by(|a, b| a.attempt < b.attempt && a.time <= b.time));
+            assert!(history.failures.iter().all(|failure| failure.attempt <= history.attempts));
         }
         for (number, item) in &self.items {
             match (item.expires, self.expiries.get(number)) {
@@ -198,7 +199,7 @@ impl QueueTables {
         let suspects = &header.suspects;
         assert!(suspects.is_sorted_by(|a, b| a.order() < b.order()) && suspects.len() <= MAX_SUSPECTS, "{suspects:?}");
         for Suspect { priority, item } in suspects {
-            assert!(self.delayed.get(item).is_some_and(|(_, past)| past.is_suspect()), "suspect {item}");
+            assert!(self.delayed.get(item).is_some_and(|(_, history)| history.is_suspect()), "suspect {item}");
             assert_eq!(self.items[item].priority, *priority, "priority of suspect {item}");
         }
 

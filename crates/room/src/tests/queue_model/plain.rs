@@ -1,7 +1,7 @@
 //! Reference model of queues, with in-memory lists of items that are scanned from the front.
 //!
 //! The model is exact except for timers, which are not guaranteed to the millisecond. So the model copies the effects
-//! of timers from the shard ([`Plain::follow`]), after checking that they are allowed.
+//! of timers from the shard ([`Model::follow`]), after checking that they are allowed.
 
 mod queue;
 mod time;
@@ -24,7 +24,7 @@ pub const STREAM: u64 = 4;
 
 /// The way in which an item was finally removed. Each item ends exactly once.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Fate {
+pub enum ItemEnd {
     Acked,
     Taken,
     Expired,
@@ -34,9 +34,9 @@ pub enum Fate {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Plain {
+pub struct Model {
     pub queues: BTreeMap<String, Queue>,
-    pub fates: BTreeMap<Bytes, Fate>,
+    pub item_ends: BTreeMap<Bytes, ItemEnd>,
     pub now: u64,
     pub revision: u64,
     /// The highest number of an item in a queue that was deleted.
@@ -55,7 +55,7 @@ pub struct Receive {
 }
 
 #[derive(Debug, Clone)]
-pub enum How {
+pub enum Settlement {
     Ack,
     Nack(Option<u64>),
     Release(Option<u64>),
@@ -63,7 +63,7 @@ pub enum How {
     Extend(u64),
 }
 
-impl Plain {
+impl Model {
     fn next_revision(&mut self, is_seen: bool) -> Revision {
         self.revision += u64::from(is_seen);
         Revision(self.revision)
@@ -74,8 +74,8 @@ impl Plain {
         Queue { last: self.last_item, ..Queue::default() }
     }
 
-    fn meets(&mut self, body: Bytes, fate: Fate) {
-        assert_eq!(self.fates.insert(body, fate), None, "an item ends once");
+    fn record_end(&mut self, body: Bytes, item_end: ItemEnd) {
+        assert_eq!(self.item_ends.insert(body, item_end), None, "an item ends once");
     }
 
     pub fn send(&mut self, name: &str, items: &[(Bytes, ItemOptions)]) -> Outcome {
@@ -118,7 +118,7 @@ impl Plain {
                 body: body.clone(),
                 priority: options.priority,
                 group: options.group.clone(),
-                expires: queue.end_of_life(now.max(due), options.ttl_ms),
+                expires: queue.expiry_time(now.max(due), options.ttl_ms),
                 dead: None,
                 place: if due > now { Place::Delayed(due) } else { Place::Ready },
                 attempts: 0,
@@ -130,7 +130,7 @@ impl Plain {
                 queue.messages.insert(id.clone(), (queue.last, now + window));
             }
         }
-        dropped.into_iter().for_each(|body| self.meets(body, Fate::Dropped));
+        dropped.into_iter().for_each(|body| self.record_end(body, ItemEnd::Dropped));
         Outcome::Sent { first_item, revision: self.next_revision(true), duplicates }
     }
 
@@ -192,17 +192,17 @@ impl Plain {
             gone.extend(taken.iter().map(|(number, _)| queue.remove(*number).body));
         }
         self.next_revision(!taken.is_empty() || !expired.is_empty());
-        expired.into_iter().for_each(|body| self.meets(body, Fate::Expired));
-        gone.into_iter().for_each(|body| self.meets(body, Fate::Taken));
+        expired.into_iter().for_each(|body| self.record_end(body, ItemEnd::Expired));
+        gone.into_iter().for_each(|body| self.record_end(body, ItemEnd::Taken));
         taken
     }
 
-    pub fn settle(&mut self, name: &str, deliveries: &[DeliveryId], how: &How) -> Outcome {
+    pub fn settle(&mut self, name: &str, deliveries: &[DeliveryId], how: &Settlement) -> Outcome {
         let now = self.now;
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let (mut results, mut current) = (Vec::new(), Vec::new());
         for (index, delivery) in (0..).zip(deliveries) {
-            match queue.judge(now, (delivery.item, delivery.attempt)) {
+            match queue.check_delivery(now, (delivery.item, delivery.attempt)) {
                 None => return Outcome::Refused(Refusal::DeliveryUnknown { index }),
                 Some(DeliveryResult::Done) if current.contains(&delivery.item) => {
                     results.push(DeliveryResult::AlreadyDone);
@@ -213,26 +213,26 @@ impl Plain {
                 }
             }
         }
-        let is_seen = !matches!(how, How::Extend(_)) && !current.is_empty();
+        let is_seen = !matches!(how, Settlement::Extend(_)) && !current.is_empty();
         for number in current {
             match how {
-                How::Extend(ms) => {
+                Settlement::Extend(ms) => {
                     let item = self.queues.get_mut(name).unwrap().items.get_mut(&number).unwrap();
                     let Place::Leased { deadline, lease_ms, .. } = &mut item.place else {
                         panic!("judged to be leased")
                     };
                     (*deadline, *lease_ms) = (now + ms, *ms);
                 }
-                How::Ack => {
+                Settlement::Ack => {
                     let queue = self.queues.get_mut(name).unwrap();
                     let item = queue.remove(number);
                     queue.acked.insert(number, (item.attempts, now));
                     queue.totals.acked += 1;
-                    self.meets(item.body, Fate::Acked);
+                    self.record_end(item.body, ItemEnd::Acked);
                 }
-                How::Nack(delay) => self.fail(name, number, FailureKind::Nacked, *delay, None),
-                How::Release(delay) => self.put_back(name, number, delay.unwrap_or_default()),
-                How::Reject => self.fail(name, number, FailureKind::Rejected, None, None),
+                Settlement::Nack(delay) => self.fail(name, number, FailureKind::Nacked, *delay, None),
+                Settlement::Release(delay) => self.put_back(name, number, delay.unwrap_or_default()),
+                Settlement::Reject => self.fail(name, number, FailureKind::Rejected, None, None),
             }
         }
         Outcome::Settled { results, revision: self.next_revision(is_seen) }
@@ -288,7 +288,7 @@ impl Plain {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.meets(body, Fate::Expired);
+            return self.record_end(body, ItemEnd::Expired);
         }
         let own = format!("{name}.dead");
         let graves = queue.settings.dead_letter_queue.as_ref().map_or(own, |graves| graves.to_string());
@@ -300,7 +300,7 @@ impl Plain {
             queue.totals.dead += 1;
             let item = queue.remove(number);
             let reason = if kind == FailureKind::Rejected { DeadReason::Rejected } else { DeadReason::TooManyAttempts };
-            return self.bury(name, number, item, reason, &graves, letter);
+            return self.dead_letter(name, number, item, reason, &graves, letter);
         }
         let wait = match kind {
             FailureKind::ConsumerLost => queue.backoff(tries).max(1_000),
@@ -319,12 +319,20 @@ impl Plain {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.meets(body, Fate::Expired);
+            return self.record_end(body, ItemEnd::Expired);
         }
         queue.wait_again(number, wait, now);
     }
 
-    fn bury(&mut self, name: &str, number: u64, item: Item, reason: DeadReason, graves: &str, letter: Option<u64>) {
+    fn dead_letter(
+        &mut self,
+        name: &str,
+        number: u64,
+        item: Item,
+        reason: DeadReason,
+        graves: &str,
+        letter: Option<u64>,
+    ) {
         let settings = QueueSettings { max_attempts: 0, ..QueueSettings::default() };
         let made = Queue { settings, ..self.made() };
         let graves = self.queues.entry(graves.to_owned()).or_insert(made);
@@ -339,7 +347,7 @@ impl Plain {
         };
         let dead = Item {
             group: None,
-            expires: graves.end_of_life(self.now, None),
+            expires: graves.expiry_time(self.now, None),
             dead: Some(dead),
             place: Place::Ready,
             attempts: 0,
@@ -370,11 +378,11 @@ impl Plain {
         }
         queue.totals.removed += bodies.len() as u64;
         let revision = self.next_revision(!bodies.is_empty());
-        bodies.into_iter().for_each(|body| self.meets(body, Fate::Cancelled));
+        bodies.into_iter().for_each(|body| self.record_end(body, ItemEnd::Cancelled));
         Outcome::ItemsCancelled { results, revision }
     }
 
-    pub fn carry(&mut self, from: &str, to: Option<&str>, most: u32) -> Outcome {
+    pub fn move_ready_items(&mut self, from: &str, to: Option<&str>, most: u32) -> Outcome {
         if to == Some(from) {
             return Outcome::Refused(Refusal::SameQueue);
         }
@@ -409,7 +417,7 @@ impl Plain {
                 }
                 None => moved += 1,
             }
-            let kept_to = target.end_of_life(now, None);
+            let kept_to = target.expiry_time(now, None);
             let (group, expires) = match item.dead {
                 Some(dead) => (dead.group, kept_to),
                 None => (item.group, item.expires.into_iter().chain(kept_to).min()),
@@ -426,7 +434,7 @@ impl Plain {
         source.totals.removed += moved;
         let left = (source.order().len() + source.behind()) as u64;
         self.queues = queues;
-        dropped.into_iter().for_each(|body| self.meets(body, Fate::Dropped));
+        dropped.into_iter().for_each(|body| self.record_end(body, ItemEnd::Dropped));
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
@@ -446,7 +454,7 @@ impl Plain {
         assert!(purged <= u64::from(most) && (purged > 0 || waited == 0), "a purge of {purged} among {waited}");
         queue.totals.removed += purged;
         let left = queue.waiting();
-        bodies.into_iter().for_each(|body| self.meets(body, Fate::Purged));
+        bodies.into_iter().for_each(|body| self.record_end(body, ItemEnd::Purged));
         Outcome::ItemsPurged { purged, left, revision: self.next_revision(purged > 0) }
     }
 

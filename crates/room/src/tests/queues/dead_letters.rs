@@ -11,7 +11,7 @@ fn attempts(most: u32) -> SettingsPatch {
     SettingsPatch { max_attempts: Some(most), ..SettingsPatch::default() }
 }
 
-fn buried_in(queue: Option<&str>) -> SettingsPatch {
+fn dead_letters_to(queue: Option<&str>) -> SettingsPatch {
     let dead_letter_queue = Some(queue.map(|name| name.parse().unwrap()));
     SettingsPatch { dead_letter_queue, ..SettingsPatch::default() }
 }
@@ -129,12 +129,12 @@ fn item_without_attempt_limit_is_retried_and_keeps_its_newest_failures() {
 #[test]
 fn dead_letters_go_to_the_configured_queue() {
     let mut shard = Shard::with_room();
-    shard.run(make(buried_in(Some("graves"))));
+    shard.run(make(dead_letters_to(Some("graves"))));
     shard.run(send(&["a", "b"]));
     shard.lease(2);
     shard.run(reject(&[(1, 1)]));
     assert_eq!(letters(&mut shard, "graves")[0].1.queue, queue());
-    shard.run(configure(buried_in(None)));
+    shard.run(configure(dead_letters_to(None)));
     shard.run(reject(&[(2, 1)]));
     assert_eq!(shard.places("jobs.dead"), (1, 0, 0, 0));
     audit(&shard.tables);
@@ -145,7 +145,7 @@ fn closed_or_full_queue_still_accepts_dead_letters() {
     let mut shard = Shard::with_room();
     let closed = SettingsPatch { state: Some(crate::QueueState::Closed), max_items: Some(1), ..attempts(5) };
     shard.run(on("graves", make(closed.clone())));
-    shard.run(make(buried_in(Some("graves"))));
+    shard.run(make(dead_letters_to(Some("graves"))));
     shard.run(send(&["a", "b"]));
     shard.lease(2);
     let applied = shard.entry(vec![reject(&[(1, 1), (2, 1)]).into()]);
@@ -231,7 +231,7 @@ fn many_dead_letters_in_one_command_create_one_dead_letter_queue() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(1)));
     shard.run(send(&["x"; 100]));
-    shard.lease_apart(100);
+    shard.lease_to_separate_consumers(100);
     shard.wait(30_001);
     let applied = shard.entry(vec![advance(512).into()]);
     assert_eq!(wakes(applied.effects), ["jobs.dead"]);

@@ -31,7 +31,7 @@ fn leasing_stops_at_the_configured_in_flight_limit() {
     shard.run(make(most(2)));
     shard.run(send(&["x"; 5]));
     assert_eq!(ids(&shard.lease(9)), [(1, 1), (2, 1)]);
-    assert!(!shard.view("jobs").hands_out());
+    assert!(!shard.view("jobs").can_deliver());
     let applied = shard.entry(vec![configure(most(3)).into()]);
     assert_eq!(wakes(applied.effects), ["jobs"], "who found it full looks again");
     assert_eq!(ids(&shard.lease(9)), [(3, 1)]);

@@ -2,17 +2,17 @@ use conclave_types::{ParticipantName, Timestamp};
 
 use super::super::audit::audit;
 use super::super::harness::*;
-use crate::read::{self, ItemPlace, ItemView};
+use crate::read::{self, ItemStatus, ItemView};
 use crate::{DeadReason, ItemOptions, NotBefore, Operation, Receiver, SettingsPatch};
 
 type Page = (Vec<ItemView>, Option<Vec<u8>>);
 
-fn page(shard: &Shard, place: ItemPlace, after: Option<&[u8]>, limits: (usize, usize)) -> Page {
+fn page(shard: &Shard, place: ItemStatus, after: Option<&[u8]>, limits: (usize, usize)) -> Page {
     read::items(&shard.tables, GROUP, ROOM, &queue(), place, after, limits).unwrap().unwrap()
 }
 
 /// Returns all items in one state, read in pages of `limit` items.
-fn all(shard: &Shard, place: ItemPlace, limit: usize) -> Vec<ItemView> {
+fn all(shard: &Shard, place: ItemStatus, limit: usize) -> Vec<ItemView> {
     let (mut items, mut after) = (Vec::new(), None);
     loop {
         let (some, position) = page(shard, place, after.as_deref(), (limit, usize::MAX));
@@ -31,7 +31,7 @@ fn ann() -> ParticipantName {
 
 /// Returns a shard with items in every state: 1, 4 and 7 ready, 2 and 6 in flight, 3 and 8 delayed, 5 and 9 waiting in
 /// the group of 4.
-fn full_house() -> Shard {
+fn shard_with_items_in_every_state() -> Shard {
     let mut shard = Shard::with_room();
     let late = |ms| ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
     shard.run(send_each(&[
@@ -54,42 +54,42 @@ fn full_house() -> Shard {
 
 #[test]
 fn items_are_listed_by_state_in_pages() {
-    let shard = full_house();
+    let shard = shard_with_items_in_every_state();
     for limit in [1, 2, 9] {
         let numbers = |place| all(&shard, place, limit).iter().map(|item| item.number).collect::<Vec<_>>();
-        assert_eq!(numbers(ItemPlace::Ready), [7, 1, 4], "in the order of delivery");
-        assert_eq!(numbers(ItemPlace::InFlight), [2, 6]);
-        assert_eq!(numbers(ItemPlace::Delayed), [8, 3], "in the order of time");
-        assert_eq!(numbers(ItemPlace::Grouped), [5, 9]);
+        assert_eq!(numbers(ItemStatus::Ready), [7, 1, 4], "in the order of delivery");
+        assert_eq!(numbers(ItemStatus::InFlight), [2, 6]);
+        assert_eq!(numbers(ItemStatus::Delayed), [8, 3], "in the order of time");
+        assert_eq!(numbers(ItemStatus::Grouped), [5, 9]);
     }
-    let (some, position) = page(&shard, ItemPlace::Ready, None, (9, 7));
+    let (some, position) = page(&shard, ItemStatus::Ready, None, (9, 7));
     assert_eq!(some.iter().map(|item| item.number).collect::<Vec<_>>(), [7, 1], "bytes end a page, too");
-    let rest = page(&shard, ItemPlace::Ready, position.as_deref(), (9, 1)).0;
+    let rest = page(&shard, ItemStatus::Ready, position.as_deref(), (9, 1)).0;
     assert_eq!(rest.len(), 1, "one item always goes");
-    let none = read::items(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), ItemPlace::Ready, None, (9, 9));
+    let none = read::items(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), ItemStatus::Ready, None, (9, 9));
     assert_eq!(none, Ok(None));
 }
 
 #[test]
 fn listed_item_includes_its_metadata_and_state() {
-    let shard = full_house();
+    let shard = shard_with_items_in_every_state();
     let first = |place| all(&shard, place, 9).remove(0);
-    let seven = first(ItemPlace::Ready);
+    let seven = first(ItemStatus::Ready);
     assert_eq!((&seven.item[..], seven.sender.as_str(), seven.send_time.0), (&b"seven"[..], "ann", START));
     assert_eq!((seven.revision.0, seven.priority, seven.attempts), (2, 3, 0));
-    assert_eq!((seven.place, seven.due, seven.held, seven.dead), (ItemPlace::Ready, None, None, None));
-    let one = all(&shard, ItemPlace::Ready, 9).remove(1);
+    assert_eq!((seven.place, seven.due, seven.held, seven.dead), (ItemStatus::Ready, None, None, None));
+    let one = all(&shard, ItemStatus::Ready, 9).remove(1);
     assert_eq!(one.expires, Some(Timestamp(START + 9_000_000)));
-    let two = first(ItemPlace::InFlight);
+    let two = first(ItemStatus::InFlight);
     assert_eq!((two.attempts, two.held), (1, Some(("a".to_owned(), Timestamp(START + 30_000)))));
-    assert_eq!(first(ItemPlace::Delayed).due, Some(Timestamp(START + 8_000)));
-    let five = first(ItemPlace::Grouped);
+    assert_eq!(first(ItemStatus::Delayed).due, Some(Timestamp(START + 8_000)));
+    let five = first(ItemStatus::Grouped);
     assert_eq!((five.group.as_deref(), five.attempts), (Some(&b"g"[..]), 0));
 }
 
 /// Checks that `read::item` finds exactly the listed items, with the same content. Returns their number.
 fn check_single_reads(shard: &Shard) -> usize {
-    let places = [ItemPlace::Ready, ItemPlace::InFlight, ItemPlace::Delayed, ItemPlace::Grouped];
+    let places = [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped];
     let listed: Vec<_> = places.into_iter().flat_map(|place| all(shard, place, 100)).collect();
     for number in (0..300).chain([u64::MAX]) {
         let found = read::item(&shard.tables, GROUP, ROOM, &queue(), number).unwrap();
@@ -100,7 +100,7 @@ fn check_single_reads(shard: &Shard) -> usize {
 
 #[test]
 fn one_item_is_read_as_listed_in_every_state() {
-    let shard = full_house();
+    let shard = shard_with_items_in_every_state();
     assert_eq!(check_single_reads(&shard), 9);
     assert_eq!(read::item(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1), Ok(None));
 }
@@ -131,12 +131,12 @@ fn an_expired_item_is_not_found() {
 
 #[test]
 fn listed_items_include_attempts_and_dead_letter_details() {
-    let mut shard = full_house();
+    let mut shard = shard_with_items_in_every_state();
     shard.run(nack(&[(2, 1)], None));
     shard.run(reject(&[(6, 1)]));
-    let two = all(&shard, ItemPlace::Ready, 9).remove(0);
+    let two = all(&shard, ItemStatus::Ready, 9).remove(0);
     assert_eq!((two.number, two.attempts), (2, 1));
-    let dead = read::items(&shard.tables, GROUP, ROOM, &"jobs.dead".parse().unwrap(), ItemPlace::Ready, None, (9, 99));
+    let dead = read::items(&shard.tables, GROUP, ROOM, &"jobs.dead".parse().unwrap(), ItemStatus::Ready, None, (9, 99));
     let dead = dead.unwrap().unwrap().0.remove(0).dead.unwrap();
     assert_eq!((dead.item, dead.reason, dead.failures.len()), (6, DeadReason::Rejected, 1));
 }
@@ -148,7 +148,7 @@ fn failures_of_dead_letters_count_towards_the_bytes_of_a_page() {
     shard.lease(3);
     shard.run(reject(&[(1, 1), (2, 1), (3, 1)]));
     let listed = |max_bytes: usize| {
-        let (queue, place) = ("jobs.dead".parse().unwrap(), ItemPlace::Ready);
+        let (queue, place) = ("jobs.dead".parse().unwrap(), ItemStatus::Ready);
         let page = read::items(&shard.tables, GROUP, ROOM, &queue, place, None, (9, max_bytes));
         page.unwrap().unwrap().0.len()
     };
@@ -168,7 +168,7 @@ fn ready_items_are_read_in_order_however_they_came_to_be_ready() {
     shard.wait(10);
     shard.advance();
     for limit in 1..9 {
-        let numbers: Vec<_> = all(&shard, ItemPlace::Ready, limit).iter().map(|item| item.number).collect();
+        let numbers: Vec<_> = all(&shard, ItemStatus::Ready, limit).iter().map(|item| item.number).collect();
         assert_eq!(numbers, [5, 1, 2, 3, 4, 6, 7]);
     }
     assert_eq!(shard.lease(9).iter().map(|delivery| delivery.delivery.item).collect::<Vec<_>>(), [5, 1, 2, 3, 4, 6, 7]);
@@ -178,15 +178,15 @@ fn ready_items_are_read_in_order_however_they_came_to_be_ready() {
 fn paging_continues_after_the_cursor_item_was_removed() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 6]));
-    let position = page(&shard, ItemPlace::Ready, None, (2, usize::MAX)).1;
+    let position = page(&shard, ItemStatus::Ready, None, (2, usize::MAX)).1;
     shard.run(cancel(&[2, 3]));
-    let rest = page(&shard, ItemPlace::Ready, position.as_deref(), (9, usize::MAX)).0;
+    let rest = page(&shard, ItemStatus::Ready, position.as_deref(), (9, usize::MAX)).0;
     assert_eq!(rest.iter().map(|item| item.number).collect::<Vec<_>>(), [4, 5, 6]);
 }
 
 #[test]
 fn consumers_are_listed_with_their_lease_counts() {
-    let mut shard = full_house();
+    let mut shard = shard_with_items_in_every_state();
     shard.run(lease_for("a", 1, 0));
     let consumers = |shard: &Shard, limit| {
         let views = read::consumers(&shard.tables, GROUP, ROOM, &queue(), limit).unwrap();
@@ -235,7 +235,7 @@ fn reading_the_leases_of_a_consumer_returns_the_original_deliveries() {
 
 #[test]
 fn attempt_number_is_returned_only_for_in_flight_items() {
-    let shard = full_house();
+    let shard = shard_with_items_in_every_state();
     let attempt = |item| read::attempt_in_flight(&shard.tables, GROUP, ROOM, &queue(), item).unwrap();
     assert_eq!([1, 2, 5, 99].map(attempt), [None, Some(1), None, None]);
     let elsewhere = read::attempt_in_flight(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1);
@@ -278,22 +278,22 @@ fn queue_stats_report_age_rates_and_dead_letters() {
 
 #[test]
 fn queue_view_reports_item_counts_and_bytes() {
-    let shard = full_house();
+    let shard = shard_with_items_in_every_state();
     let view = shard.view("jobs");
     assert_eq!((view.ready, view.leased, view.delayed, view.grouped), (3, 2, 2, 2));
     assert_eq!(view.bytes, "onetwothreefourfivesixseveneightnine".len() as u64);
     assert_eq!((view.totals.sent, view.totals.delivered), (9, 2));
-    assert!(view.hands_out());
+    assert!(view.can_deliver());
 }
 
 #[test]
 fn queue_reads_never_fail_while_the_room_is_being_purged() {
-    let mut shard = full_house();
+    let mut shard = shard_with_items_in_every_state();
     shard.run(delete_room());
     let operations: Vec<Operation> = vec![advance(1); 200];
     for operation in operations {
         shard.run(operation);
-        for place in [ItemPlace::Ready, ItemPlace::InFlight, ItemPlace::Delayed, ItemPlace::Grouped] {
+        for place in [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped] {
             assert!(read::items(&shard.tables, GROUP, ROOM, &queue(), place, None, (9, 99)).is_ok());
         }
         assert!((1..=9).all(|number| read::item(&shard.tables, GROUP, ROOM, &queue(), number).is_ok()));

@@ -89,7 +89,7 @@ fn paused_queue_accepts_sends_but_delivers_nothing() {
     let applied = shard.entry(vec![send(&["c"]).into()]);
     assert_eq!((wakes(applied.effects), shard.sizes()), (vec![], (2, 1)), "nobody is woken for nothing");
     assert_eq!((shard.lease(9), leased(shard.run(take(9)))), (vec![], vec![]));
-    assert!(!shard.view("jobs").hands_out());
+    assert!(!shard.view("jobs").can_deliver());
     assert_eq!(ids(&leased(shard.run(lease_as(1, held, true, 30_000)))), [(1, 1)], "what is held stays held");
     assert_eq!(results(shard.run(nack(&[(1, 1)], None))), [DeliveryResult::Done]);
 

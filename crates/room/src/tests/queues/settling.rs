@@ -115,7 +115,7 @@ fn one_command_settles_each_delivery_once() {
 fn a_lease_may_be_made_longer_and_shorter() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
-    shard.lease_apart(2);
+    shard.lease_to_separate_consumers(2);
     let before = shard.revision();
     let applied = shard.entry(vec![extend(&[(1, 1)], 90_000).into(), extend(&[(2, 1)], 1_000).into()]);
     assert_eq!(applied.effects, [], "participants see nothing of it");

@@ -57,7 +57,7 @@ fn repeated_ack_is_stale_after_the_ack_record_expires() {
 fn expiring_leases_stops_at_the_work_limit() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 50]));
-    shard.lease_apart(50);
+    shard.lease_to_separate_consumers(50);
     shard.wait(30_001);
     assert_eq!(shard.run(advance(21)), Outcome::Advanced { more: true });
     assert_eq!(shard.sizes(), (20, 30));
@@ -162,7 +162,7 @@ fn timer_work_stops_at_the_byte_limit() {
         for _ in 0..6 {
             shard.run(send_each(&[(&large, options.clone())]));
         }
-        shard.lease_apart(if is_leased { 6 } else { 0 });
+        shard.lease_to_separate_consumers(if is_leased { 6 } else { 0 });
         shard.wait(30_001);
         assert_eq!(shard.run(advance(512)), Outcome::Advanced { more: true });
         assert_eq!(shard.places("jobs"), done);

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use conclave_types::Timestamp;
 
-use crate::read::{ItemPlace, ItemView};
+use crate::read::{ItemStatus, ItemView};
 use crate::{DeadLetter, DeliveryResult, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Place {
     Ready,
     /// Waiting for an earlier item of the same group.
-    Behind,
+    WaitingInGroup,
     Delayed(u64),
     Leased {
         deadline: u64,
@@ -81,15 +81,15 @@ impl Item {
     pub fn check(&self, number: u64, view: &ItemView) {
         let (mut due, mut held) = (None, None);
         let place = match &self.place {
-            Place::Ready => ItemPlace::Ready,
-            Place::Behind => ItemPlace::Grouped,
+            Place::Ready => ItemStatus::Ready,
+            Place::WaitingInGroup => ItemStatus::Grouped,
             Place::Delayed(at) => {
                 due = Some(Timestamp(*at));
-                ItemPlace::Delayed
+                ItemStatus::Delayed
             }
             Place::Leased { deadline, consumer, .. } => {
                 held = Some((consumer.clone(), Timestamp(*deadline)));
-                ItemPlace::InFlight
+                ItemStatus::InFlight
             }
         };
         assert_eq!((view.number, view.place, view.due, &view.held), (number, place, due, &held));
@@ -136,7 +136,7 @@ impl Queue {
         let of_place = self.items.values().filter_map(|item| match item.place {
             Place::Leased { deadline, .. } => Some(deadline),
             Place::Delayed(due) => Some(due),
-            Place::Ready | Place::Behind => None,
+            Place::Ready | Place::WaitingInGroup => None,
         });
         let lives = self.items.values().filter_map(|item| item.expires);
         let all = of_place.chain(lives).chain(self.messages.values().map(|(_, until)| *until));
@@ -173,7 +173,7 @@ impl Queue {
 
     /// Returns the number of items that wait for an earlier item of their group.
     pub fn behind(&self) -> usize {
-        self.items.values().filter(|item| item.place == Place::Behind).count()
+        self.items.values().filter(|item| item.place == Place::WaitingInGroup).count()
     }
 
     /// True if this consumer has reached the lease limit per consumer.
@@ -204,17 +204,17 @@ impl Queue {
     }
 
     /// Returns the expiry time of an item that becomes deliverable at `from` and has the given time to live.
-    pub fn end_of_life(&self, from: u64, ttl_ms: Option<u64>) -> Option<u64> {
+    pub fn expiry_time(&self, from: u64, ttl_ms: Option<u64>) -> Option<u64> {
         ttl_ms.into_iter().chain(self.settings.retention_ms).min().map(|lives| from + lives)
     }
 
     /// Makes the first item of each group ready if it is still waiting in the group.
-    pub fn pass_turns(&mut self) {
+    pub fn advance_groups(&mut self) {
         let mut seen = BTreeSet::new();
         for item in self.items.values_mut() {
             if let Some(group) = &item.group
                 && seen.insert(group.clone())
-                && item.place == Place::Behind
+                && item.place == Place::WaitingInGroup
             {
                 item.place = Place::Ready;
             }
@@ -254,7 +254,7 @@ impl Queue {
     pub fn remove(&mut self, number: u64) -> Item {
         self.suspects.remove(&number);
         let item = self.items.remove(&number).unwrap();
-        self.pass_turns();
+        self.advance_groups();
         item
     }
 
@@ -266,7 +266,7 @@ impl Queue {
 
     pub fn add(&mut self, mut item: Item) {
         if item.group.is_some() && self.items.values().any(|other| other.group == item.group) {
-            item.place = Place::Behind;
+            item.place = Place::WaitingInGroup;
         }
         self.last += 1;
         self.totals.sent += 1;
@@ -296,7 +296,7 @@ impl Queue {
         wait
     }
 
-    pub fn judge(&self, now: u64, delivery: (u64, u32)) -> Option<DeliveryResult> {
+    pub fn check_delivery(&self, now: u64, delivery: (u64, u32)) -> Option<DeliveryResult> {
         let (number, attempt) = delivery;
         if number == 0 || number > self.last || attempt == 0 {
             return None;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use conclave_types::Timestamp;
 
 use super::super::super::harness::MINUTE;
-use super::{Fate, Place, Plain};
-use crate::read::{ItemPlace, ItemView};
+use super::{ItemEnd, Model, Place};
+use crate::read::{ItemStatus, ItemView};
 
 /// Maximum delay between a deadline and the queue timer that handles it.
 const SPACING_MS: u64 = 20;
 
-impl Plain {
+impl Model {
     /// Copies the effects of timers on items from the shard, and checks that none fired early. If `is_done`, also
     /// checks that none is overdue.
     pub fn follow(&mut self, seen: &BTreeMap<String, BTreeMap<u64, ItemView>>, is_done: bool) {
@@ -29,7 +29,7 @@ impl Plain {
                 let due_now = seen[&name].get(&number).and_then(|view| view.due);
                 let is_leased = matches!(item.place, Place::Leased { .. });
                 let stays = match (&item.place, place) {
-                    (Place::Leased { deadline, .. }, Some(ItemPlace::InFlight)) => !must(*deadline),
+                    (Place::Leased { deadline, .. }, Some(ItemStatus::InFlight)) => !must(*deadline),
                     (Place::Leased { deadline, lease_ms, consumer, .. }, _) => {
                         assert!(*deadline < now, "{name}: item {number} lost its lease too early");
                         losses.push((consumer.clone(), (*deadline, *lease_ms)));
@@ -39,7 +39,7 @@ impl Plain {
                         is_seen = true;
                         continue;
                     }
-                    (Place::Delayed(due), Some(ItemPlace::Ready)) => {
+                    (Place::Delayed(due), Some(ItemStatus::Ready)) => {
                         assert!(*due <= now, "{name}: item {number} is ready too early");
                         let was_isolated = queue.suspects.contains(&number);
                         assert!(was_isolated || !item.is_suspect(), "{name}: item {number} is not isolated");
@@ -48,7 +48,7 @@ impl Plain {
                         is_seen = true;
                         true
                     }
-                    (Place::Delayed(due), Some(ItemPlace::Delayed)) if due_now != Some(Timestamp(*due)) => {
+                    (Place::Delayed(due), Some(ItemStatus::Delayed)) if due_now != Some(Timestamp(*due)) => {
                         let becomes_suspect = item.is_suspect() && !queue.suspects.contains(&number);
                         assert!(*due <= now && becomes_suspect, "{name}: item {number} became a suspect");
                         queue.suspects.insert(number);
@@ -63,7 +63,7 @@ impl Plain {
                         let body = queue.remove(number).body;
                         queue.totals.expired += 1;
                         is_seen = true;
-                        self.meets(body, Fate::Expired);
+                        self.record_end(body, ItemEnd::Expired);
                         continue;
                     }
                 };

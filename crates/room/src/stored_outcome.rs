@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     /// Maximum encoded size of an outcome that is stored for retries.
-    const MAX_KEPT_BYTES: usize = 64;
+    const MAX_OUTCOME_BYTES: usize = 64;
 
     fn outcome() -> impl Strategy<Value = Outcome> {
         let revision = || any::<u64>().prop_map(Revision);
@@ -368,7 +368,7 @@ mod tests {
         #[test]
         fn stored_outcomes_round_trip_within_the_size_limit(outcome in outcome()) {
             let bytes = encode(&outcome).unwrap();
-            prop_assert!(bytes.len() <= MAX_KEPT_BYTES, "{} bytes", bytes.len());
+            prop_assert!(bytes.len() <= MAX_OUTCOME_BYTES, "{} bytes", bytes.len());
             prop_assert_eq!(decode(bytes).unwrap(), outcome);
         }
 

@@ -122,7 +122,7 @@ impl Failure {
 
 /// Delivery history of an item. Stored as the value of the item's ready or delayed key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Past {
+pub(crate) struct DeliveryHistory {
     /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer uses to settle it.
     pub attempts: u32,
     /// Number of deliveries that do not count as attempts: released ones and shared losses.
@@ -133,7 +133,7 @@ pub(crate) struct Past {
 /// Marker written in place of a failure's attempt number, which is never 0. The `released` count follows the marker.
 const RELEASED: u32 = 0;
 
-impl Past {
+impl DeliveryHistory {
     /// Returns the number of deliveries that count as attempts.
     pub fn tries(&self) -> u32 {
         self.attempts.saturating_sub(self.released)
@@ -172,19 +172,19 @@ impl Past {
         }
     }
 
-    pub(super) fn read_rest(attempts: u32, reader: &mut Reader) -> Result<Past, TableError> {
-        let mut past = Past { attempts, ..Past::default() };
+    pub(super) fn read_rest(attempts: u32, reader: &mut Reader) -> Result<DeliveryHistory, TableError> {
+        let mut history = DeliveryHistory { attempts, ..DeliveryHistory::default() };
         while !reader.is_at_end() {
             match reader.u32()? {
-                RELEASED => past.released = reader.u32()?,
-                attempt => past.failures.push(Failure::read(attempt, reader)?),
+                RELEASED => history.released = reader.u32()?,
+                attempt => history.failures.push(Failure::read(attempt, reader)?),
             }
         }
-        Ok(past)
+        Ok(history)
     }
 }
 
-impl Record for Past {
+impl Record for DeliveryHistory {
     const NAME: &'static str = "waiting item";
 
     fn write(&self, writer: &mut Writer) {
@@ -194,7 +194,7 @@ impl Record for Past {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let attempts = reader.u32()?;
-        Past::read_rest(attempts, reader)
+        DeliveryHistory::read_rest(attempts, reader)
     }
 }
 
@@ -204,9 +204,9 @@ mod tests {
 
     #[test]
     fn only_the_newest_failures_are_remembered() {
-        let mut past = Past::default();
+        let mut history = DeliveryHistory::default();
         (1..=20).for_each(|attempt| {
-            past.add(Failure {
+            history.add(Failure {
                 attempt,
                 consumer: "c".into(),
                 time: Timestamp(2),
@@ -214,7 +214,7 @@ mod tests {
                 reason: "why".into(),
             })
         });
-        let attempts: Vec<u32> = past.failures.iter().map(|failure| failure.attempt).collect();
+        let attempts: Vec<u32> = history.failures.iter().map(|failure| failure.attempt).collect();
         assert_eq!(attempts, (13..=20).collect::<Vec<_>>());
     }
 }

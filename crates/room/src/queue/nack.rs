@@ -2,9 +2,9 @@
 
 use conclave_types::{DeliveryId, QueueName, Revision, RoomUid, Timestamp};
 
-use super::ack::{Judged, judge_all};
-use super::story::MAX_FAILURES;
-use super::{DeadReason, Failure, FailureKind, InFlight, Past, Queue};
+use super::ack::{CheckedDeliveries, check_deliveries};
+use super::delivery_history::MAX_FAILURES;
+use super::{DeadReason, DeliveryHistory, Failure, FailureKind, InFlight, Queue};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
@@ -38,7 +38,7 @@ impl Apply for NackDeliveries {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let mut queue = Queue::find(state, self.room, &self.queue)?;
-        let Judged { results, current } = judge_all(state, &queue, &self.deliveries)?;
+        let CheckedDeliveries { results, current } = check_deliveries(state, &queue, &self.deliveries)?;
         if current.is_empty() {
             let revision = state.revision(self.room)?;
             return Ok(Outcome::Settled { results, revision });
@@ -48,11 +48,11 @@ impl Apply for NackDeliveries {
         for (item, held) in current {
             let in_flight = queue.end_lease(state, item, held)?;
             if self.release {
-                queue.put_back(state, item, in_flight, self.delay_ms.unwrap_or_default())?;
+                queue.release_item(state, item, in_flight, self.delay_ms.unwrap_or_default())?;
                 continue;
             }
-            let failed = Failed { kind, reason: self.reason.clone(), delay_ms: self.delay_ms };
-            queue.take_back(state, item, in_flight, failed, revision)?;
+            let failed = FailedDelivery { kind, reason: self.reason.clone(), delay_ms: self.delay_ms };
+            queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;
         }
         queue.store_at(state, revision)?;
         Ok(Outcome::Settled { results, revision })
@@ -60,7 +60,7 @@ impl Apply for NackDeliveries {
 }
 
 /// Cause of a failed delivery, and the delay before redelivery.
-pub(crate) struct Failed {
+pub(crate) struct FailedDelivery {
     pub kind: FailureKind,
     pub reason: String,
     pub delay_ms: Option<u64>,
@@ -68,40 +68,40 @@ pub(crate) struct Failed {
 
 impl Queue {
     /// Requeues or dead-letters an item whose delivery failed. The caller has already ended the lease.
-    pub fn take_back(
+    pub fn handle_failed_delivery(
         &mut self,
         state: &mut State<'_>,
         number: u64,
         in_flight: InFlight,
-        failed: Failed,
+        failed: FailedDelivery,
         revision: Revision,
     ) -> Result<(), TableError> {
         let clock = state.clock();
-        let InFlight { consumer, is_special, mut past, .. } = in_flight;
-        let Failed { kind, reason, delay_ms } = failed;
+        let InFlight { consumer, has_options, mut history, .. } = in_flight;
+        let FailedDelivery { kind, reason, delay_ms } = failed;
         let kind = match kind {
             // Count an occasional shared loss as an attempt. Otherwise an item that is never isolated would be retried
             // forever.
-            FailureKind::SharedLoss if past.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
+            FailureKind::SharedLoss if history.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
             kind => kind,
         };
-        past.add(Failure { attempt: past.attempts, consumer, time: clock, kind, reason });
+        history.add(Failure { attempt: history.attempts, consumer, time: clock, kind, reason });
         self.header.totals.failed += 1;
         let is_attempt = kind != FailureKind::SharedLoss;
-        past.released = past.released.saturating_add(u32::from(!is_attempt));
+        history.released = history.released.saturating_add(u32::from(!is_attempt));
 
         let max_attempts = self.header.settings.max_attempts;
-        let tried_enough = is_attempt && max_attempts > 0 && past.tries() >= max_attempts;
-        let may_die = kind == FailureKind::Rejected || tried_enough;
+        let tried_enough = is_attempt && max_attempts > 0 && history.tries() >= max_attempts;
+        let may_dead_letter = kind == FailureKind::Rejected || tried_enough;
         let mut priority = 0;
-        if may_die || is_special {
+        if may_dead_letter || has_options {
             let item = self.item(state, number)?;
             if item.is_over(clock) {
                 self.header.totals.expired += 1;
                 state.endings.lives += 1;
                 return self.remove(state, number, &item);
             }
-            if may_die && let Some(dead_letters) = self.dead_letters(state, &item)? {
+            if may_dead_letter && let Some(dead_letters) = self.dead_letters(state, &item)? {
                 let reason = match kind {
                     FailureKind::Rejected => DeadReason::Rejected,
                     FailureKind::LeaseEnded
@@ -109,33 +109,33 @@ impl Queue {
                     | FailureKind::ConsumerLost
                     | FailureKind::SharedLoss => DeadReason::TooManyAttempts,
                 };
-                return self.bury(state, number, item, past, reason, dead_letters, revision);
+                return self.dead_letter(state, number, item, history, reason, dead_letters, revision);
             }
             priority = item.priority;
         }
-        let backoff_ms = self.header.settings.backoff(past.tries());
+        let backoff_ms = self.header.settings.backoff(history.tries());
         let wait_ms = match kind {
             FailureKind::ConsumerLost => backoff_ms.max(LOST_WAIT_MS),
             FailureKind::SharedLoss => 0,
             FailureKind::LeaseEnded | FailureKind::Nacked | FailureKind::Rejected => delay_ms.unwrap_or(backoff_ms),
         };
-        self.wait_again(state, number, priority, wait_ms, &past)
+        self.requeue(state, number, priority, wait_ms, &history)
     }
 
     /// Requeues an item that its consumer did not try to process. The delivery does not count as an attempt and never
     /// dead-letters the item.
-    fn put_back(
+    fn release_item(
         &mut self,
         state: &mut State<'_>,
         number: u64,
         in_flight: InFlight,
         wait_ms: u64,
     ) -> Result<(), TableError> {
-        let InFlight { is_special, mut past, .. } = in_flight;
-        past.released = past.released.saturating_add(1);
+        let InFlight { has_options, mut history, .. } = in_flight;
+        history.released = history.released.saturating_add(1);
         self.header.totals.failed += 1;
         let mut priority = 0;
-        if is_special {
+        if has_options {
             let item = self.item(state, number)?;
             if item.is_over(state.clock()) {
                 self.header.totals.expired += 1;
@@ -144,21 +144,21 @@ impl Queue {
             }
             priority = item.priority;
         }
-        self.wait_again(state, number, priority, wait_ms, &past)
+        self.requeue(state, number, priority, wait_ms, &history)
     }
 
-    fn wait_again(
+    fn requeue(
         &mut self,
         state: &mut State<'_>,
         number: u64,
         priority: u8,
         wait_ms: u64,
-        past: &Past,
+        history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         match wait_ms {
-            0 if past.is_suspect() => self.add_suspect(state, number, priority, past),
-            0 => self.make_ready(state, number, priority, past),
-            wait => self.delay(state, number, Timestamp(state.clock().0.saturating_add(wait)), past),
+            0 if history.is_suspect() => self.add_suspect(state, number, priority, history),
+            0 => self.make_ready(state, number, priority, history),
+            wait => self.delay(state, number, Timestamp(state.clock().0.saturating_add(wait)), history),
         }
     }
 }

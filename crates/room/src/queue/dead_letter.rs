@@ -6,7 +6,7 @@
 
 use conclave_types::{QueueName, Revision};
 
-use super::{DeadLetter, DeadReason, Item, Past, Queue, QueueHeader, Standing};
+use super::{DeadLetter, DeadReason, DeliveryHistory, Item, Queue, QueueHeader, QueueStatus};
 use crate::TableError;
 use crate::codec::damaged;
 use crate::state::State;
@@ -18,12 +18,12 @@ const MAX_NAME_BYTES: usize = 128;
 
 impl Queue {
     #[expect(clippy::too_many_arguments, reason = "all that is known of a death")]
-    pub fn bury(
+    pub fn dead_letter(
         &mut self,
         state: &mut State<'_>,
         number: u64,
         item: Item,
-        past: Past,
+        history: DeliveryHistory,
         reason: DeadReason,
         mut dead_letters: Queue,
         revision: Revision,
@@ -37,9 +37,9 @@ impl Queue {
             item: number,
             time: state.clock(),
             reason,
-            attempts: past.attempts,
+            attempts: history.attempts,
             group: item.group,
-            failures: past.failures,
+            failures: history.failures,
         };
         let letter = Item {
             revision,
@@ -67,7 +67,7 @@ impl Queue {
         let mut made = Queue::begin(state, self.room, &room, &name);
         made.header.settings.max_attempts = 0;
         if self.header.settings.dead_letter_queue.is_none() {
-            made.header.standing = Standing::Beside;
+            made.header.standing = QueueStatus::DeadLetterQueue;
         }
         Ok(Some(made))
     }

@@ -15,9 +15,9 @@ use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
 /// Maximum number of unmovable items that one redrive skips.
-const MAX_PASSED_OVER: usize = 1_024;
+const MAX_SKIPPED_ITEMS: usize = 1_024;
 /// Limit on the item bytes that one command moves.
-const MAX_CARRIED_BYTES: usize = 1 << 20;
+const MAX_MOVED_BYTES: usize = 1 << 20;
 
 /// Moves the first ready items to the end of another queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,11 +40,11 @@ impl Apply for MoveItems {
             return Err(Refusal::SameQueue.into());
         }
         let mut source = Queue::find(state, room, from)?;
-        let carried = match to {
-            Some(to) => carry_to(state, &mut source, to, max_items as usize)?,
-            None => carry_back(state, &mut source, max_items as usize)?,
+        let result = match to {
+            Some(to) => move_to_queue(state, &mut source, to, max_items as usize)?,
+            None => redrive_dead_letters(state, &mut source, max_items as usize)?,
         };
-        let Carried { moved, revision, refusal } = carried;
+        let MoveResult { moved, revision, refusal } = result;
         let left = source.header.ready() + source.header.grouped;
         match (revision, refusal) {
             (_, Some(refusal)) => Err(refusal.into()),
@@ -60,16 +60,16 @@ impl Apply for MoveItems {
 
 /// Result of a move. All moved items share one revision of the room.
 #[derive(Default)]
-struct Carried {
+struct MoveResult {
     moved: u64,
     revision: Option<Revision>,
     /// Reason to refuse the command, set only if no item was moved.
     refusal: Option<Refusal>,
 }
 
-impl Carried {
+impl MoveResult {
     /// Moves one item to the end of `target`, which must have space for the item.
-    fn take(
+    fn move_item(
         &mut self,
         state: &mut State<'_>,
         source: &mut Queue,
@@ -81,44 +81,49 @@ impl Carried {
             Some(revision) => revision,
             None => state.next_revision(source.room)?,
         };
-        source.unpack_fresh(state, number)?;
+        source.unpack_undelivered(state, number)?;
         source.leave(state, number, &item)?;
         source.remove(state, number, &item)?;
-        target.take_over(state, item, revision)?;
+        target.append_moved_item(state, item, revision)?;
         target.store_at(state, revision)?;
-        *self = Carried { moved: self.moved + 1, revision: Some(revision), refusal: None };
+        *self = MoveResult { moved: self.moved + 1, revision: Some(revision), refusal: None };
         Ok(())
     }
 }
 
 /// Moves the first ready items to the named queue.
-fn carry_to(state: &mut State<'_>, source: &mut Queue, to: &QueueName, most: usize) -> Result<Carried, ApplyError> {
-    let (mut carried, mut bytes, mut reader) = (Carried::default(), 0, ItemReader::default());
+fn move_to_queue(
+    state: &mut State<'_>,
+    source: &mut Queue,
+    to: &QueueName,
+    most: usize,
+) -> Result<MoveResult, ApplyError> {
+    let (mut result, mut bytes, mut reader) = (MoveResult::default(), 0, ItemReader::default());
     let mut drops = Budget::new(MAX_DROPS);
-    for spot in source.ready_items(state, most, MAX_CARRIED_BYTES)? {
-        let item = reader.item_at(state, source, &spot)?;
+    for ready_item in source.ready_items(state, most, MAX_MOVED_BYTES)? {
+        let item = reader.item_at(state, source, &ready_item)?;
         bytes += item.item.len();
-        if bytes > MAX_CARRIED_BYTES && carried.moved > 0 {
+        if bytes > MAX_MOVED_BYTES && result.moved > 0 {
             break;
         }
         let mut target = open_target(state, source.room, to)?;
         if !target.make_room(state, 1, item.item.len() as u64, &mut drops)? {
             return Err(Refusal::QueueFull.into());
         }
-        carried.take(state, source, spot.number, item, target)?;
+        result.move_item(state, source, ready_item.number, item, target)?;
     }
-    Ok(carried)
+    Ok(result)
 }
 
 /// Moves the first dead letters back to their original queues. Skips items that are not dead letters.
-fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<Carried, TableError> {
-    let (mut carried, mut bytes, mut reader) = (Carried::default(), 0, ItemReader::default());
-    let mut looks = Budget::new(most + MAX_PASSED_OVER);
-    for spot in source.ready_items(state, looks.left(), MAX_TOUCHED_BYTES)? {
-        if carried.moved >= most as u64 || looks.left() == 0 {
+fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<MoveResult, TableError> {
+    let (mut result, mut bytes, mut reader) = (MoveResult::default(), 0, ItemReader::default());
+    let mut looks = Budget::new(most + MAX_SKIPPED_ITEMS);
+    for ready_item in source.ready_items(state, looks.left(), MAX_TOUCHED_BYTES)? {
+        if result.moved >= most as u64 || looks.left() == 0 {
             break;
         }
-        let item = reader.item_at(state, source, &spot)?;
+        let item = reader.item_at(state, source, &ready_item)?;
         looks.spend_item(item.item.len());
         let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
         let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
@@ -130,16 +135,16 @@ fn carry_back(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<
             Err(ApplyError::Table(error)) => return Err(error),
         };
         match target {
-            Ok(_) if carried.moved > 0 && bytes + size > MAX_CARRIED_BYTES => break,
+            Ok(_) if result.moved > 0 && bytes + size > MAX_MOVED_BYTES => break,
             Ok(target) => {
                 bytes += size;
-                carried.take(state, source, spot.number, item, target)?;
+                result.move_item(state, source, ready_item.number, item, target)?;
             }
-            Err(refusal) if carried.moved == 0 => carried.refusal = carried.refusal.or(Some(refusal)),
+            Err(refusal) if result.moved == 0 => result.refusal = result.refusal.or(Some(refusal)),
             Err(_) => {}
         }
     }
-    Ok(carried)
+    Ok(result)
 }
 
 /// Opens a destination queue, and creates it if missing, because a dead letter's original queue may have been deleted.
@@ -153,7 +158,7 @@ fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result
 
 impl Queue {
     /// Appends an item from another queue to this queue.
-    fn take_over(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
+    fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|lives| state.clock().plus_ms(lives));
         // A moved item keeps its expiry time. A redriven dead letter gets a new expiry time.
         let (group, expires) = match item.dead {
