@@ -163,7 +163,7 @@ fn register_node(
     known.zone = zone.into();
     match (known.store, store) {
         (known, given) if given < known => Err(MetaRefusal::OldStore { node, known, given }),
-        (lost, given) if given > lost => new_store::take(table, node, lost, given),
+        (lost, given) if given > lost => new_store::replace_lost_replicas(table, node, lost, given),
         _ => Ok(()),
     }
 }

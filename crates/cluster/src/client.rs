@@ -102,7 +102,7 @@ impl MetaClient {
         deadline: Duration,
     ) -> Result<MetaOutcome, MetaClientError> {
         let end = Instant::now() + deadline;
-        let mut pause = Pause::default();
+        let mut pause = Backoff::default();
         let mut last = MetaClientError::NoAddress;
         for address in addresses.iter().cycle() {
             match self.propose_with_hints(address, command).await {
@@ -251,23 +251,23 @@ fn with_source(error: &dyn std::error::Error) -> String {
 
 /// Backoff between attempts. Doubles from 50 ms to 1 s, so a restarted host is found within a second and a host that is
 /// down causes little traffic.
-pub(crate) struct Pause {
+pub(crate) struct Backoff {
     next: Duration,
 }
 
-impl Default for Pause {
+impl Default for Backoff {
     fn default() -> Self {
-        Pause { next: Duration::from_millis(50) }
+        Backoff { next: Duration::from_millis(50) }
     }
 }
 
-impl Pause {
+impl Backoff {
     pub async fn wait(&mut self) {
         sleep(self.next).await;
         self.next = (self.next * 2).min(Duration::from_secs(1));
     }
 
     pub fn reset(&mut self) {
-        *self = Pause::default();
+        *self = Backoff::default();
     }
 }

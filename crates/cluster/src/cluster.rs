@@ -266,7 +266,7 @@ impl Cluster {
                 if let Some(founder) = founder {
                     founder.run().await?;
                 }
-                tokio::try_join!(member.check_neighbours(&folder), member.settle(&folder)).map(drop)
+                tokio::try_join!(member.check_neighbours(&folder), member.keep_registered(&folder)).map(drop)
             };
             if let Some(Err(error)) = cancelled.run_until_cancelled(work).await {
                 tracing::error!(%error, "this host cannot take part in the cluster");
@@ -306,7 +306,7 @@ impl Member {
     ///
     /// Registers at every start, regardless of the local table. An old copy of a data folder contains an old table, and
     /// replicas that were replaced receive no updates.
-    async fn settle(&self, folder: &DataFolder) -> Result<(), ClusterError> {
+    async fn keep_registered(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut watch = self.endpoint.table.clone();
         let mut registered = false;
         loop {
@@ -317,7 +317,7 @@ impl Member {
                 continue;
             };
             folder.learn_cluster(table.cluster)?;
-            if !(self.is_right(&table)? && registered) {
+            if !(self.is_registered_correctly(&table)? && registered) {
                 registered = self.register().await?;
                 if !registered {
                     sleep(RETRY_PAUSE).await;
@@ -359,7 +359,7 @@ impl Member {
         }
     }
 
-    fn is_right(&self, table: &ClusterTable) -> Result<bool, ClusterError> {
+    fn is_registered_correctly(&self, table: &ClusterTable) -> Result<bool, ClusterError> {
         if table.feature_level > FeatureLevel::LATEST {
             return Err(ClusterError::TooOld { used: table.feature_level });
         }

@@ -16,7 +16,7 @@ use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{ClusterTable, Node, NodeState};
 
 /// Delay before probing the hosts again when one of them is old or does not answer.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tries to raise the feature level whenever this host leads the metadata group and a higher level exists.
 pub(crate) async fn keep_raised(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
@@ -31,7 +31,7 @@ pub(crate) async fn keep_raised(endpoint: &MetaEndpoint, client: &MetaClient, gr
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
             changed = tables.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(AGAIN), if outdated.is_some() => {}
+            () = tokio::time::sleep(RETRY_INTERVAL), if outdated.is_some() => {}
         }
     }
 }

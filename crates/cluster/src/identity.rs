@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use crate::token::{ClusterToken, Purpose};
 use file::FolderRecord;
 use store::FIRST_STORE;
-pub use store::{StoreVerdict, Successor};
+pub use store::{StoreInvalidator, Successor};
 
 /// Format of everything in a data folder. A folder of another format is refused.
 pub const DATA_FORMAT: u32 = 1;

@@ -33,7 +33,7 @@ pub use client::{MetaClient, MetaClientError};
 pub use cluster::{Cluster, ClusterError, ClusterOptions, StartError};
 pub use command::{Bootstrap, MetaCommand, PlannedShard};
 pub use founding::{FoundingError, FoundingOptions};
-pub use identity::{DataFolder, FolderError, Origin, StoreVerdict, Successor};
+pub use identity::{DataFolder, FolderError, Origin, StoreInvalidator, Successor};
 pub use leaders::{LeaderHint, LeaderHints};
 pub use machine::{MetaMachine, MetaOutcome};
 pub use service::MetaEndpoint;

@@ -22,7 +22,7 @@ use crate::table::ClusterTable;
 /// A learner at most this many entries behind is promoted to voter. The others commit without it while it catches up.
 const CAUGHT_UP_WITHIN: u64 = 256;
 /// Interval for polling a learner's replication progress, for which there is no notification.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The members of one group, with their addresses.
 pub type Members = BTreeMap<ReplicaId, PeerAddress>;
@@ -115,7 +115,7 @@ async fn take_steps(group: &Group, table: &TableWatch) -> Reconciled {
         let taken = match step {
             Step::Done => return Reconciled::Equal { changes },
             Step::Wait => {
-                sleep(LOOK_PAUSE).await;
+                sleep(POLL_INTERVAL).await;
                 Ok(())
             }
             Step::Remove(strays) => {

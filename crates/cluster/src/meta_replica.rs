@@ -24,9 +24,9 @@ use crate::table_client::TableClient;
 /// Key under which a store records the id of the metadata replica assigned to it.
 const RECORD: &[u8] = b"M";
 /// Timeout of one attempt to reconcile the membership.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before the next attempt.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the id of the metadata replica in this store, if one is known.
 pub(crate) fn known(folder: &DataFolder, engine: &dyn Engine) -> Result<Option<ReplicaId>, EngineError> {
@@ -78,7 +78,7 @@ pub(crate) async fn adopt(
     raft: &Arc<RaftNode>,
     engine: Arc<dyn Engine>,
 ) -> Result<TableWatch, StartError> {
-    let replica = handed_out(endpoint, store).await;
+    let replica = wait_for_assigned_replica(endpoint, store).await;
     record(&*engine, replica)?;
     let (group, table) = open(replica, raft, engine).await?;
     tracing::info!(replica = replica.0, store, "a new replica of the metadata group is rebuilt here");
@@ -86,7 +86,7 @@ pub(crate) async fn adopt(
     Ok(table)
 }
 
-async fn handed_out(endpoint: &MetaEndpoint, store: u32) -> ReplicaId {
+async fn wait_for_assigned_replica(endpoint: &MetaEndpoint, store: u32) -> ReplicaId {
     let mut table = endpoint.table.clone();
     loop {
         let listed = table.borrow_and_update().as_ref().and_then(|table| table.meta_replica_of(endpoint.node));
@@ -108,7 +108,7 @@ pub(crate) async fn keep_members(group: Group, mut table: TableWatch) {
         let wanted = table.borrow_and_update().as_deref().map(|table| listed(table, group.id()));
         let is_due = leads && wanted.is_some_and(|wanted| next_step(&group.status(), &wanted) != Step::Done);
         if is_due {
-            match reconcile(&group, &table, PATIENCE).await {
+            match reconcile(&group, &table, RECONCILE_TIMEOUT).await {
                 Reconciled::Equal { .. } | Reconciled::NotLeading => {}
                 Reconciled::NotYet => tracing::warn!("the metadata group's new member does not answer yet"),
                 Reconciled::Refused(reason) => {
@@ -119,7 +119,7 @@ pub(crate) async fn keep_members(group: Group, mut table: TableWatch) {
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
             changed = table.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(AGAIN), if is_due => {}
+            () = tokio::time::sleep(RETRY_INTERVAL), if is_due => {}
         }
     }
 }

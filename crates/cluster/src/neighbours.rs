@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use crate::client::MetaClient;
 
 /// Delay before probing the hosts again.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum number of other hosts needed to decide which side has the wrong folder.
 const MIN_OTHERS: usize = 2;
 
@@ -33,10 +33,10 @@ pub(crate) async fn other_cluster(
     loop {
         let answers = join_all(others.iter().map(|address| client.probe(address, asking))).await;
         let clusters = answers.into_iter().map(|answer| answer.ok().and_then(|answer| answer.cluster));
-        match judge(&clusters.collect::<Vec<_>>(), ours) {
+        match compare_clusters(&clusters.collect::<Vec<_>>(), ours) {
             Verdict::Ours => return None,
             Verdict::Theirs(theirs) => return Some(theirs),
-            Verdict::Unknown => sleep(AGAIN).await,
+            Verdict::Unknown => sleep(RETRY_INTERVAL).await,
         }
     }
 }
@@ -48,7 +48,7 @@ enum Verdict {
     Unknown,
 }
 
-fn judge(clusters: &[Option<ClusterUuid>], ours: ClusterUuid) -> Verdict {
+fn compare_clusters(clusters: &[Option<ClusterUuid>], ours: ClusterUuid) -> Verdict {
     if clusters.contains(&Some(ours)) {
         return Verdict::Ours;
     }
@@ -66,10 +66,10 @@ mod tests {
     #[test]
     fn folder_is_wrong_only_if_all_peers_report_the_same_other_cluster() {
         let [a, b, c] = [1, 2, 3].map(|byte| ClusterUuid([byte; 16]));
-        assert_eq!(judge(&[Some(b), Some(b)], a), Verdict::Theirs(b));
-        assert_eq!(judge(&[Some(b), Some(a)], a), Verdict::Ours);
+        assert_eq!(compare_clusters(&[Some(b), Some(b)], a), Verdict::Theirs(b));
+        assert_eq!(compare_clusters(&[Some(b), Some(a)], a), Verdict::Ours);
         for unclear in [[None, None], [Some(b), None], [Some(b), Some(c)]] {
-            assert_eq!(judge(&unclear, a), Verdict::Unknown, "{unclear:?}");
+            assert_eq!(compare_clusters(&unclear, a), Verdict::Unknown, "{unclear:?}");
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::TableWatch;
-use crate::client::{MetaClient, MetaClientError, Pause};
+use crate::client::{Backoff, MetaClient, MetaClientError};
 use crate::feature_level::understood;
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::table::{ClusterTable, NodeState};
@@ -26,7 +26,7 @@ use crate::token::ClusterToken;
 /// Number of hosts from which the table is streamed at once.
 const TABLE_STREAMS: usize = 2;
 /// Maximum time to stream the table from a host outside the metadata group before trying a member again.
-const RELAY_LIFE: Duration = Duration::from_secs(10);
+const NON_MEMBER_STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Client that follows a cluster's table and leader hints. Stops when dropped.
 pub struct TableClient {
@@ -74,7 +74,7 @@ impl TableClient {
 
     /// Accepts a table obtained elsewhere, if it is newer than the current one.
     pub(crate) fn offer(&self, table: Arc<ClusterTable>) {
-        self.follower.take_table(table, "this host");
+        self.follower.update_table(table, "this host");
     }
 
     /// The newest table; none until the cluster exists and one of its hosts was reached.
@@ -113,21 +113,23 @@ impl Follower {
 
     async fn follow_table(self: Arc<Self>, first_turn: usize) {
         let mut turn = first_turn;
-        let mut pause = Pause::default();
+        let mut pause = Backoff::default();
         loop {
             let sources = self.table_sources();
             let Some(source) = sources.get(turn % sources.len().max(1)) else { return };
             let heard = match source {
-                Source::Member(address) => self.hear_tables(address).await,
-                Source::Other(address) => match timeout(RELAY_LIFE, self.hear_tables(address)).await {
-                    Ok(heard) => heard,
-                    Err(_) => Heard::Something,
-                },
+                Source::Member(address) => self.receive_tables(address).await,
+                Source::Other(address) => {
+                    match timeout(NON_MEMBER_STREAM_TIMEOUT, self.receive_tables(address)).await {
+                        Ok(heard) => heard,
+                        Err(_) => Received::Something,
+                    }
+                }
             };
             turn = turn.wrapping_add(1);
             match heard {
-                Heard::Something => pause.reset(),
-                Heard::Nothing => {}
+                Received::Something => pause.reset(),
+                Received::Nothing => {}
             }
             pause.wait().await;
         }
@@ -146,9 +148,9 @@ impl Follower {
     }
 
     /// Receives tables from `address` until the stream ends.
-    async fn hear_tables(&self, address: &str) -> Heard {
+    async fn receive_tables(&self, address: &str) -> Received {
         let known = self.table.borrow().as_ref().map(|table| table.revision).unwrap_or_default();
-        let mut heard = Heard::Nothing;
+        let mut heard = Received::Nothing;
         let ended = async {
             let mut stream = self.client.watch_table(address, known).await?;
             while let Some(response) =
@@ -156,8 +158,8 @@ impl Follower {
             {
                 let table = ClusterTable::from_wire(response.table.unwrap_or_default())
                     .map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-                self.take_table(Arc::new(table), address);
-                heard = Heard::Something;
+                self.update_table(Arc::new(table), address);
+                heard = Received::Something;
             }
             Ok(())
         };
@@ -165,7 +167,7 @@ impl Follower {
         heard
     }
 
-    fn take_table(&self, table: Arc<ClusterTable>, address: &str) {
+    fn update_table(&self, table: Arc<ClusterTable>, address: &str) {
         self.table.send_if_modified(|current| match current {
             Some(current) if current.cluster != table.cluster => {
                 tracing::error!(address, ours = %current.cluster, theirs = %table.cluster, "a host serves another cluster");
@@ -215,18 +217,18 @@ impl Follower {
     }
 
     async fn follow_leaders(&self, address: &str) {
-        let mut pause = Pause::default();
+        let mut pause = Backoff::default();
         loop {
-            match self.hear_leaders(address).await {
-                Heard::Something => pause.reset(),
-                Heard::Nothing => {}
+            match self.receive_leaders(address).await {
+                Received::Something => pause.reset(),
+                Received::Nothing => {}
             }
             pause.wait().await;
         }
     }
 
-    async fn hear_leaders(&self, address: &str) -> Heard {
-        let mut heard = Heard::Nothing;
+    async fn receive_leaders(&self, address: &str) -> Received {
+        let mut heard = Received::Nothing;
         let ended = async {
             let mut stream = self.client.watch_leaders(address).await?;
             while let Some(response) =
@@ -240,7 +242,7 @@ impl Follower {
                     let known = Arc::make_mut(known);
                     known.record_level(address, level) | known.merge(hints)
                 });
-                heard = Heard::Something;
+                heard = Received::Something;
             }
             Ok(())
         };
@@ -255,7 +257,7 @@ enum Source {
 }
 
 /// Records if a stream delivered any message before it ended. If so, the reconnect backoff is reset.
-enum Heard {
+enum Received {
     Something,
     Nothing,
 }

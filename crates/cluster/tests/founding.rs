@@ -12,7 +12,7 @@ use conclave_cluster::{
 use conclave_types::{ReplicaId, ShardId};
 use host::{Host, HostSeed, SHARDS, founders, table_where, token};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn create_project(name: &str) -> MetaCommand {
     MetaCommand::CreateProject { project: name.parse().unwrap() }
@@ -207,7 +207,7 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     hosts[2].led.send_replace([hint(0, 2, 2), hint(1, 3, 2)].into_iter().collect());
     let mut leaders = outside.leaders();
     let known = tokio::time::timeout(
-        PATIENCE,
+        TIMEOUT,
         leaders.wait_for(|known| {
             known.get(ShardId(0)) == Some(&hint(0, 2, 2)) && known.get(ShardId(1)) == Some(&hint(1, 4, 0))
         }),
@@ -217,15 +217,15 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     let client = MetaClient::new(token());
     for seed in &seeds {
         let name = format!("by-{}", seed.address.replace([':', '.'], "-"));
-        client.propose(std::slice::from_ref(&seed.address), &create_project(&name), PATIENCE).await.unwrap();
+        client.propose(std::slice::from_ref(&seed.address), &create_project(&name), TIMEOUT).await.unwrap();
     }
     table_where(outside.table(), |table| table.projects.len() == 4).await;
 
     let unknown_shard = MetaCommand::ActivateShard { shard: ShardId(SHARDS) };
-    let refused = client.propose(&[seeds[0].address.clone()], &unknown_shard, PATIENCE).await;
+    let refused = client.propose(&[seeds[0].address.clone()], &unknown_shard, TIMEOUT).await;
     assert!(matches!(&refused, Err(MetaClientError::Refused { reason }) if reason.contains("does not exist")));
     let stranger: ClusterToken = "a stranger's own token".parse().unwrap();
-    let refused = MetaClient::new(stranger).propose(&[seeds[0].address.clone()], &create_project("x"), PATIENCE).await;
+    let refused = MetaClient::new(stranger).propose(&[seeds[0].address.clone()], &create_project("x"), TIMEOUT).await;
     assert!(matches!(refused, Err(MetaClientError::Token { .. })), "{refused:?}");
     stop_all(hosts).await;
 }
@@ -244,6 +244,6 @@ async fn table_updates_arrive_while_one_metadata_host_is_down() {
     let started = Instant::now();
     hosts[0].cluster.propose(create_project("later")).await.unwrap();
     table_where(outside.table(), |table| table.projects.len() == 2).await;
-    assert!(started.elapsed() < PATIENCE);
+    assert!(started.elapsed() < TIMEOUT);
     stop_all(hosts).await;
 }

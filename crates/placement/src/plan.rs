@@ -71,7 +71,7 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the placement that results from executing this plan.
-    fn carried_out(&self) -> Vec<CurrentShard> {
+    fn resulting_placement(&self) -> Vec<CurrentShard> {
         let shard = |shard: &PlannedShard| CurrentShard {
             replicas: shard.replicas.iter().copied().collect(),
             preferred_leader: Some(shard.preferred_leader),
@@ -104,7 +104,7 @@ pub enum PlanError {
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     let mut plan = plan_from(input)?;
     for _ in 0..MAX_IMPROVEMENTS {
-        let next = plan_from(&PlanInput { current: plan.carried_out(), ..input.clone() })?;
+        let next = plan_from(&PlanInput { current: plan.resulting_placement(), ..input.clone() })?;
         if next == plan {
             break;
         }
@@ -230,7 +230,7 @@ impl<'a> Planner<'a> {
                 let Some(&node) = nodes.get(rank) else { continue };
                 let wanted = assignment.nodes(shard).len() < self.replication;
                 let draining = !self.is_up(node);
-                let fits = assignment.has_room(node) && self.zone_allows(assignment.nodes(shard), None, node);
+                let fits = assignment.has_capacity(node) && self.zone_allows(assignment.nodes(shard), None, node);
                 if wanted && (draining || fits) {
                     assignment.add(shard, node);
                 }
@@ -280,7 +280,7 @@ impl<'a> Planner<'a> {
         let mut assignment = Assignment::new(shards, share::bounds(&self.weights(), shards, shards));
         for (shard, leader) in self.current_leader.iter().enumerate() {
             if let Some(leader) = leader.filter(|leader| replicas[shard].contains(leader) && self.is_up(*leader))
-                && assignment.has_room(leader)
+                && assignment.has_capacity(leader)
             {
                 assignment.add(shard, leader);
             }

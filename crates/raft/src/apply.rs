@@ -280,12 +280,12 @@ impl RaftStateMachine<Raft> for Applier {
         if self.applied.is_none() {
             return Ok(None);
         }
-        present(&self.engine, self.group).map(Some).map_err(io::Error::other)
+        current_snapshot(&self.engine, self.group).map(Some).map_err(io::Error::other)
     }
 }
 
 /// Returns a snapshot of the current state, with its last applied log id.
-fn present(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Snapshot, EngineError> {
+fn current_snapshot(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Snapshot, EngineError> {
     let view = engine.clone().snapshot();
     let meta = engine.damage().reporting(snapshot::meta_of(&*view, group))?;
     Ok(Snapshot { meta, snapshot: SnapshotState::Pinned { group, view } })
@@ -301,6 +301,6 @@ impl RaftSnapshotBuilder<Raft> for Builder {
     type SnapshotData = SnapshotState;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        present(&self.engine, self.group).map_err(io::Error::other)
+        current_snapshot(&self.engine, self.group).map_err(io::Error::other)
     }
 }

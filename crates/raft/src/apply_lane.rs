@@ -37,14 +37,14 @@ enum Phase {
 }
 
 /// Reason why a local write did not run.
-enum Turn<F> {
+enum Blocked<F> {
     /// A snapshot is being installed. The closure is returned for a retry.
     Later(F),
     Never,
 }
 
 /// Guard that gives apply exclusive access to the state.
-pub(crate) struct Applying<'a> {
+pub(crate) struct ApplyGuard<'a> {
     _phase: MutexGuard<'a, Phase>,
 }
 
@@ -62,8 +62,8 @@ impl ApplyLane {
 
     /// Locks the state for apply, waiting for any running local write. Never fails: a replica that applies has not
     /// stopped.
-    pub(crate) fn apply(&self) -> Applying<'_> {
-        Applying { _phase: self.phase.lock() }
+    pub(crate) fn apply(&self) -> ApplyGuard<'_> {
+        ApplyGuard { _phase: self.phase.lock() }
     }
 
     pub(crate) fn replace(&self) -> Replacing<'_> {
@@ -91,8 +91,8 @@ impl ApplyLane {
             let reopened = self.reopened.notified();
             match self.try_write(build) {
                 Ok(written) => break written,
-                Err(Turn::Later(again)) => build = again,
-                Err(Turn::Never) => return Err(LocalWriteError::Stopped),
+                Err(Blocked::Later(again)) => build = again,
+                Err(Blocked::Never) => return Err(LocalWriteError::Stopped),
             }
             reopened.await;
         };
@@ -102,15 +102,15 @@ impl ApplyLane {
         written
     }
 
-    fn try_write<R, F>(&self, build: F) -> Result<Result<R, LocalWriteError>, Turn<F>>
+    fn try_write<R, F>(&self, build: F) -> Result<Result<R, LocalWriteError>, Blocked<F>>
     where
         F: FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
     {
         let phase = self.phase.lock();
         match *phase {
             Phase::Open => Ok(self.write(build)),
-            Phase::Replacing => Err(Turn::Later(build)),
-            Phase::Closed => Err(Turn::Never),
+            Phase::Replacing => Err(Blocked::Later(build)),
+            Phase::Closed => Err(Blocked::Never),
         }
     }
 

@@ -19,7 +19,7 @@ use crate::types::{LogId, Raft};
 
 /// Number of unannounced commits that ends the delay early. Kept small because a follower answers no append while it
 /// applies them.
-const MAX_UNTOLD_ENTRIES: u64 = 8;
+const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
@@ -31,7 +31,7 @@ pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Req
 where
     S: Stream<Item = Request> + Send + 'static,
 {
-    let session = Session { requests: Box::pin(requests.fuse()), delay, is_first: true, told: None, due: None };
+    let session = Session { requests: Box::pin(requests.fuse()), delay, is_first: true, announced: None, due: None };
     Box::pin(stream::unfold(session, async |mut session| Some((session.next().await?, session))))
 }
 
@@ -40,7 +40,7 @@ struct Session {
     delay: Duration,
     is_first: bool,
     /// Last commit announced to the follower.
-    told: Option<LogId>,
+    announced: Option<LogId>,
     /// Deadline for announcing a newer commit.
     due: Option<Instant>,
 }
@@ -49,18 +49,20 @@ impl Session {
     async fn next(&mut self) -> Option<Request> {
         let mut request = self.requests.next().await?;
         if std::mem::take(&mut self.is_first) {
-            return Some(self.tell(request));
+            return Some(self.announce(request));
         }
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
         while request.entries.is_empty() {
             // A timeout loses nothing: a request that is still being built stays in the stream.
-            let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else { return Some(self.tell(request)) };
+            let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else {
+                return Some(self.announce(request));
+            };
             request = next;
         }
         if Instant::now() >= due || !self.can_wait(&request) {
-            return Some(self.tell(request));
+            return Some(self.announce(request));
         }
-        Some(Request { leader_commit: self.told, ..request })
+        Some(Request { leader_commit: self.announced, ..request })
     }
 
     /// True if few commits are unannounced and another request will follow. openraft sends one when this request's last
@@ -68,11 +70,11 @@ impl Session {
     fn can_wait(&self, request: &Request) -> bool {
         let committed_end = end_of(request.leader_commit);
         let sent_end = end_of(request.entries.last().map(|entry| entry.log_id));
-        committed_end < sent_end && committed_end < end_of(self.told) + MAX_UNTOLD_ENTRIES
+        committed_end < sent_end && committed_end < end_of(self.announced) + MAX_UNANNOUNCED_COMMITS
     }
 
-    fn tell(&mut self, request: Request) -> Request {
-        self.told = request.leader_commit;
+    fn announce(&mut self, request: Request) -> Request {
+        self.announced = request.leader_commit;
         self.due = None;
         request
     }
@@ -149,10 +151,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn many_commits_are_announced_before_the_delay_is_over() {
         let mut follower = Follower::new().await;
-        follower.send(Some(20), MAX_UNTOLD_ENTRIES);
+        follower.send(Some(20), MAX_UNANNOUNCED_COMMITS);
         assert_eq!(follower.next().await.0, 1);
-        follower.send(Some(21), 1 + MAX_UNTOLD_ENTRIES);
-        assert_eq!(follower.next().await, (1 + MAX_UNTOLD_ENTRIES, Duration::ZERO));
+        follower.send(Some(21), 1 + MAX_UNANNOUNCED_COMMITS);
+        assert_eq!(follower.next().await, (1 + MAX_UNANNOUNCED_COMMITS, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]

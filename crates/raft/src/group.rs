@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 pub use errors::{BarrierError, InitializeError, LocalWriteError, MembershipError, ProposeError, TransferError};
 pub(crate) use keeper::Keeper;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
-pub(crate) use ticking::Heard;
+pub(crate) use ticking::LastLeaderContact;
 
 use crate::apply::Applier;
 use crate::apply_lane::ApplyLane;
@@ -56,7 +56,7 @@ pub(crate) struct Replica {
     /// One permit for each proposal that may wait for its reply.
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
-    pub(crate) heard: Arc<Heard>,
+    pub(crate) heard: Arc<LastLeaderContact>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
     pub(crate) handing_over: AtomicBool,
     pub(crate) running: Mutex<Option<Running>>,

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
 use crate::log_cache::{CacheBudget, LogCache, size};
-use crate::log_scrub::Scrubbing;
+use crate::log_scrub::ScrubProgress;
 use crate::log_writer::{Acknowledge, LogQueue, LogWrite, WriterGone};
 use crate::milestones::Milestones;
 use crate::stored_log::{StoredLog, end_of};
@@ -47,7 +47,7 @@ struct LogState {
     /// are scrubbed.
     milestones: Milestones,
     /// Progress of the scrub of the entries that existed at startup. `None` once it is complete.
-    scrubbing: Option<Scrubbing>,
+    scrubbing: Option<ScrubProgress>,
 }
 
 impl LogState {
@@ -73,7 +73,7 @@ impl GroupLog {
             last,
             cache: LogCache::new(budget.clone()),
             milestones: Milestones::default(),
-            scrubbing: Some(Scrubbing::of(end_of(purged)..end_of(last))),
+            scrubbing: Some(ScrubProgress::of(end_of(purged)..end_of(last))),
         };
         let written_end = Arc::new(watch::Sender::new(state.end()));
         Ok(Arc::new(GroupLog {
@@ -131,7 +131,7 @@ impl GroupLog {
     ) -> Result<(), WriterGone> {
         let (batch, end) = {
             let mut state = self.state.lock();
-            let batch = self.take_in(&mut state, entries);
+            let batch = self.stage_entries(&mut state, entries);
             let written_end = *self.written_end.borrow();
             state.cache.shrink(written_end);
             (batch, state.end())
@@ -140,7 +140,7 @@ impl GroupLog {
         self.queue.write(LogWrite { batch, log_end, acknowledge: Some(acknowledge), is_vote: false }).await
     }
 
-    fn take_in(&self, state: &mut LogState, entries: impl IntoIterator<Item = Entry>) -> WriteBatch {
+    fn stage_entries(&self, state: &mut LogState, entries: impl IntoIterator<Item = Entry>) -> WriteBatch {
         let mut batch = WriteBatch::new();
         for entry in entries {
             let index = entry.log_id.index;
@@ -255,7 +255,7 @@ impl GroupLog {
     }
 
     fn read_unreported(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
-        let mut read = Reading { entries: Vec::new(), bytes: 0, max_bytes };
+        let mut read = ReadBuffer { entries: Vec::new(), bytes: 0, max_bytes };
         let mut next = from;
         loop {
             let stored_to = {
@@ -292,7 +292,7 @@ impl GroupLog {
     }
 
     /// Reads entries from the engine. Returns the index after the last entry read.
-    fn read_stored(&self, from: u64, to: u64, read: &mut Reading) -> Result<u64, EngineError> {
+    fn read_stored(&self, from: u64, to: u64, read: &mut ReadBuffer) -> Result<u64, EngineError> {
         let mut next = from;
         for pair in self.engine.scan(Family::Log, keys::entries(self.group, from, to)) {
             let (key, value) = pair?;
@@ -317,7 +317,7 @@ impl GroupLog {
     }
 
     /// Advances the fully replicated index. A lower value is ignored.
-    pub(crate) fn note_held_by_all(&self, end: u64) {
+    pub(crate) fn update_fully_replicated_index(&self, end: u64) {
         self.held_by_all.fetch_max(end, Ordering::Relaxed);
     }
 
@@ -329,7 +329,7 @@ impl GroupLog {
     /// Verifies about `max_bytes` more of the entries that existed at startup, checking for corruption and gaps.
     /// Returns true if entries remain. Blocks in the engine. Must not be called concurrently.
     pub(crate) fn scrub(&self, max_bytes: usize) -> Result<bool, EngineError> {
-        let Some(range) = self.state.lock().scrubbing.as_ref().map(Scrubbing::rest) else { return Ok(false) };
+        let Some(range) = self.state.lock().scrubbing.as_ref().map(ScrubProgress::rest) else { return Ok(false) };
         let sizes = self.read_sizes(range.clone(), max_bytes);
         let sizes = self.engine.damage().reporting(sizes)?;
         let mut state = self.state.lock();
@@ -379,13 +379,13 @@ impl GroupLog {
 }
 
 /// The entries collected so far by one read.
-struct Reading {
+struct ReadBuffer {
     entries: Vec<Entry>,
     bytes: usize,
     max_bytes: usize,
 }
 
-impl Reading {
+impl ReadBuffer {
     fn is_full(&self) -> bool {
         self.bytes >= self.max_bytes
     }

@@ -16,16 +16,16 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
-use crate::snapshot::incoming::{ReceivedEnd, ReceivedPart, Taken, Transfer};
+use crate::snapshot::incoming::{PartOutcome, ReceivedEnd, ReceivedPart, Transfer};
 use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
 
 /// Interval at which a delayed append checks whether the store's write pressure has dropped.
-const STORE_LOOK: Duration = Duration::from_millis(10);
+const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Time after which a heartbeat stops waiting for unrelated syncs. Most heartbeats are answered sooner, and a leader
 /// expects the answer within 300 ms.
-const SYNC_SOON: Duration = Duration::from_millis(20);
+const HEARTBEAT_SYNC_WAIT: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
 
@@ -78,16 +78,16 @@ impl Replica {
         let request = wire::append_from_wire(request)?;
         let response = if request.entries.is_empty() {
             // Heartbeats bypass the limits below, or a busy group would lose its leader.
-            self.append_nothing(request).await?
+            self.answer_empty_append(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
-            self.store_takes_more(self.node.options.append_timeout).await?;
+            self.wait_for_store_capacity(self.node.options.append_timeout).await?;
             self.raft.append_entries(request).await.map_err(stopped)?
         };
         // A sender with an outdated vote is not the leader, and must not delay this replica's next election.
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.heard.leader();
-            self.log.note_held_by_all(held_by_all);
+            self.log.update_fully_replicated_index(held_by_all);
         }
         Ok(encode(wire::append_response_to_wire(response)))
     }
@@ -96,13 +96,13 @@ impl Replica {
     ///
     /// openraft would also wait for later entries to be synced. On a slow disk the leader's heartbeats would then time
     /// out and it would step down.
-    async fn append_nothing(
+    async fn answer_empty_append(
         &self,
         request: AppendEntriesRequest<Raft>,
     ) -> Result<AppendEntriesResponse<Raft>, PeerError> {
         let named = FlushPoint::new(request.vote, request.prev_log_id);
         let mut answer = pin!(self.raft.append_entries(request));
-        if let Ok(answer) = timeout(SYNC_SOON, &mut answer).await {
+        if let Ok(answer) = timeout(HEARTBEAT_SYNC_WAIT, &mut answer).await {
             return answer.map_err(stopped);
         }
         tokio::select! {
@@ -134,13 +134,13 @@ impl Replica {
     /// Delays entries and snapshot parts while the store is under write pressure, since they cannot be rejected once
     /// appended. Heartbeats and votes still pass, so the leader is not deposed. Returns `Busy` before the caller's
     /// `caller_timeout` expires.
-    async fn store_takes_more(&self, caller_timeout: Duration) -> Result<(), PeerError> {
+    async fn wait_for_store_capacity(&self, caller_timeout: Duration) -> Result<(), PeerError> {
         let deadline = Instant::now() + caller_timeout / 2;
         while self.node.engine.pressure() >= 1.0 {
             if Instant::now() >= deadline {
                 return Err(PeerError::Busy);
             }
-            sleep(STORE_LOOK).await;
+            sleep(PRESSURE_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -174,20 +174,20 @@ impl Replica {
         let end = part.end.map(end_from_wire).transpose()?;
         let part = ReceivedPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
-        self.store_takes_more(idle_limit).await?;
+        self.wait_for_store_capacity(idle_limit).await?;
         let taken = self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit);
         match taken {
-            Taken::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
-            Taken::Busy => Err(PeerError::Busy),
-            Taken::Failed(error) => {
+            PartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
+            PartOutcome::Busy => Err(PeerError::Busy),
+            PartOutcome::Failed(error) => {
                 self.node.queue.fail(error.clone()).await;
                 Err(stopped(error))
             }
-            Taken::Restart(reason) => {
+            PartOutcome::Restart(reason) => {
                 tracing::warn!(group = call.group.0, from = call.from.0, reason, "aborted an incoming snapshot");
                 Ok(snapshot_response(Outcome::Restart(proto::RaftSnapshotRestart { reason: reason.into() })))
             }
-            Taken::Complete(meta, snapshot) => {
+            PartOutcome::Complete(meta, snapshot) => {
                 let installed = self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
                 let vote = installed.map_err(stopped)?.vote;
                 Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&vote))))

@@ -25,4 +25,4 @@ pub const MAX_APPLY_BYTES: usize = 4 << 20;
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
 /// Maximum number of concurrent appends per group. More are rejected as busy, so that a slow group does not block
 /// others.
-pub const MAX_APPENDS_IN_WORK: usize = 64;
+pub const MAX_CONCURRENT_APPENDS: usize = 64;

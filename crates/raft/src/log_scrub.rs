@@ -66,14 +66,14 @@ impl LogScrub {
 
 /// Progress of one log's scrub. The log may be truncated or purged during the scrub.
 #[derive(Debug)]
-pub(crate) struct Scrubbing {
+pub(crate) struct ScrubProgress {
     rest: Range<u64>,
     milestones: Milestones,
 }
 
-impl Scrubbing {
+impl ScrubProgress {
     pub(crate) fn of(entries: Range<u64>) -> Self {
-        Scrubbing { rest: entries, milestones: Milestones::default() }
+        ScrubProgress { rest: entries, milestones: Milestones::default() }
     }
 
     /// Returns the indexes that remain to be read.
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn scrub_of_a_log_without_gaps_completes() {
-        let mut scrubbing = Scrubbing::of(5..10);
+        let mut scrubbing = ScrubProgress::of(5..10);
         assert_eq!(scrubbing.add(5, &[10, 10, 10], 30), None, "full");
         assert!(!scrubbing.is_done());
         assert_eq!(scrubbing.add(8, &[10, 10], 30), None, "at its end");
@@ -133,21 +133,21 @@ mod tests {
 
     #[test]
     fn scrub_reports_a_missing_entry() {
-        assert_eq!(Scrubbing::of(5..10).add(5, &[10, 10], 30), Some(7));
-        assert_eq!(Scrubbing::of(5..10).add(5, &[], 30), Some(5));
+        assert_eq!(ScrubProgress::of(5..10).add(5, &[10, 10], 30), Some(7));
+        assert_eq!(ScrubProgress::of(5..10).add(5, &[], 30), Some(5));
     }
 
     #[test]
     fn entries_purged_or_truncated_during_a_scrub_are_not_missing() {
-        let mut purged = Scrubbing::of(5..10);
+        let mut purged = ScrubProgress::of(5..10);
         purged.forget_to(8);
         assert_eq!(purged.add(5, &[], 30), None);
         assert_eq!(purged.rest(), 8..10);
-        let mut truncated = Scrubbing::of(5..10);
+        let mut truncated = ScrubProgress::of(5..10);
         truncated.truncate(7);
         assert_eq!(truncated.add(5, &[10, 10], 30), None);
         assert!(truncated.is_done());
-        let mut emptied = Scrubbing::of(5..10);
+        let mut emptied = ScrubProgress::of(5..10);
         emptied.forget_to(20);
         assert_eq!(emptied.add(5, &[], 30), None);
         assert!(emptied.is_done());

@@ -14,16 +14,16 @@ use tokio::time::Instant;
 
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::ApplyLane;
-use crate::group::{Heard, Keeper, Replica, Running};
+use crate::group::{Keeper, LastLeaderContact, Replica, Running};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
-use crate::limits::{MAX_APPENDS_IN_WORK, MAX_SNAPSHOT_SENDS};
+use crate::limits::{MAX_CONCURRENT_APPENDS, MAX_SNAPSHOT_SENDS};
 use crate::log_cache::CacheBudget;
 use crate::log_scrub::LogScrub;
 use crate::log_store::LogStore;
 use crate::log_writer::{LogQueue, log_writer};
 use crate::network::{Peers, TransferNumbers};
-use crate::pace::Pace;
+use crate::pace::RateLimiter;
 use crate::snapshot::incoming::Incoming;
 use crate::types::Raft;
 use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport, RaftOptions, StateMachine};
@@ -55,7 +55,7 @@ pub(crate) struct Shared {
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
     pub(crate) incoming: Mutex<Incoming>,
-    pub(crate) snapshot_pace: Pace,
+    pub(crate) snapshot_pace: RateLimiter,
     transfers: TransferNumbers,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
@@ -79,7 +79,7 @@ impl RaftNode {
             transport,
             snapshot_sends: Semaphore::new(MAX_SNAPSHOT_SENDS),
             incoming: Mutex::default(),
-            snapshot_pace: Pace::new(options.snapshot_bytes_per_second),
+            snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
             transfers: TransferNumbers::default(),
             engine,
             queue,
@@ -104,7 +104,7 @@ impl RaftNode {
         replica: ReplicaId,
         machine: Box<dyn StateMachine>,
     ) -> Result<Group, OpenError> {
-        let place = Place::take(&self.shared, group)?;
+        let place = GroupReservation::take(&self.shared, group)?;
         let shared = &self.shared;
         if let Some(reason) = shared.engine.damage().reported() {
             return Err(EngineError::Damaged(reason.to_owned()).into());
@@ -121,7 +121,7 @@ impl RaftNode {
         let (leadership, watched_leadership) = watch::channel(Leadership::Follower { term: 0, leader: None });
         let (leading, watched_leading) = watch::channel(None);
         let scrub = LogScrub::new(log.clone(), shared.scrub_turn.clone(), shared.options.scrub_bytes_per_second);
-        let heard = Arc::new(Heard::default());
+        let heard = Arc::new(LastLeaderContact::default());
         let keeper = Keeper {
             replica,
             raft: raft.clone(),
@@ -147,7 +147,7 @@ impl RaftNode {
             leadership: watched_leadership,
             leading: watched_leading,
             proposals: Arc::new(Semaphore::new(shared.options.core_queue as usize)),
-            appends: Semaphore::new(MAX_APPENDS_IN_WORK),
+            appends: Semaphore::new(MAX_CONCURRENT_APPENDS),
             heard,
             handing_over: AtomicBool::new(false),
             running: Mutex::new(Some(Running { keeper, stop_keeper, applier_gone: gone })),
@@ -180,19 +180,19 @@ impl Shared {
 }
 
 /// Reserves a group's entry in the registry. Dropping it before `fill` releases the entry.
-struct Place<'a> {
+struct GroupReservation<'a> {
     shared: &'a Shared,
     group: GroupId,
     filled: bool,
 }
 
-impl<'a> Place<'a> {
+impl<'a> GroupReservation<'a> {
     fn take(shared: &'a Shared, group: GroupId) -> Result<Self, OpenError> {
         match shared.groups.write().entry(group) {
             Entry::Occupied(_) => Err(OpenError::AlreadyOpen),
             Entry::Vacant(place) => {
                 place.insert(None);
-                Ok(Place { shared, group, filled: false })
+                Ok(GroupReservation { shared, group, filled: false })
             }
         }
     }
@@ -203,7 +203,7 @@ impl<'a> Place<'a> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for GroupReservation<'_> {
     fn drop(&mut self) {
         if !self.filled {
             self.shared.forget(self.group);

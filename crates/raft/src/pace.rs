@@ -7,15 +7,15 @@ use tokio::time::{Instant, sleep_until};
 
 /// A limit on bytes per second, shared by several transfers.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct RateLimiter {
     bytes_per_second: u64,
     /// Earliest time at which the next bytes may be sent.
     free_at: Mutex<Instant>,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(crate) fn new(bytes_per_second: u64) -> Self {
-        Pace { bytes_per_second, free_at: Mutex::new(Instant::now()) }
+        RateLimiter { bytes_per_second, free_at: Mutex::new(Instant::now()) }
     }
 
     /// Waits until the rate limit allows sending `bytes`.
@@ -41,7 +41,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_transfers_share_one_rate_limit() {
-        let pace = Pace::new(1_000);
+        let pace = RateLimiter::new(1_000);
         let begun = Instant::now();
         let transfer = || async {
             for _ in 0..10 {

@@ -117,11 +117,11 @@ impl Iterator for Pairs {
 
 /// Snapshot metadata found among the received key-value pairs.
 #[derive(Debug, Default)]
-struct Contained {
+struct EmbeddedMeta {
     meta: SnapshotMeta,
 }
 
-impl Contained {
+impl EmbeddedMeta {
     /// Records the pair's value if its key is the applied log id or the membership.
     fn note(&mut self, group: GroupId, key: &[u8], value: &Bytes) -> Result<(), Malformed> {
         if key == keys::applied(group) {

@@ -20,9 +20,9 @@ use crate::{Committed, RaftOptions, Reply, StateMachine, StateMachineError};
 
 const GROUP: GroupId = GroupId(5);
 
-struct Indifferent;
+struct NoopStateMachine;
 
-impl StateMachine for Indifferent {
+impl StateMachine for NoopStateMachine {
     fn apply(&mut self, entries: &[Committed], _writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
         Ok(entries.iter().map(|_| Box::new(Bytes::new()) as Reply).collect())
     }
@@ -61,7 +61,7 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
         let unbound = GroupLog::open(GROUP, engine.clone(), log.queue.clone(), &budget).expect("an empty engine");
         unbound.count_all_as_written();
         let lane = ApplyLane::new(GROUP, engine.clone(), unbound.queue.clone());
-        let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine, unbound, lane, Box::new(Indifferent));
+        let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine, unbound, lane, Box::new(NoopStateMachine));
         Ok((stepping, LogStore(log), opened.expect("an empty engine").applier))
     }
 }

@@ -104,7 +104,7 @@ impl RocksEngine {
         let db = DB::open_cf_descriptors(&database, folder, families).map_err(|error| open_failed(folder, &error))?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
-        let found = wal::Found::read(folder)?;
+        let found = wal::WalFiles::read(folder)?;
         let records = found.replay(progress::flushed(&db)?, |number, batch| {
             let mut writes = rocksdb::WriteBatch::from_data(batch);
             progress::add(&mut writes, number);
@@ -218,7 +218,7 @@ impl Engine for RocksEngine {
         }
         let mut writes = self.translated(&batch);
         let bytes = writes.size_in_bytes();
-        let mut tail = self.wal.turn();
+        let mut tail = self.wal.lock_tail();
         // Check under the WAL lock: a write after one that RocksDB rejected would leave a gap.
         self.check_usable()?;
         let number = self.wal.add(&mut tail, writes.data());
@@ -227,7 +227,7 @@ impl Engine for RocksEngine {
             self.failed.store(true, Ordering::SeqCst);
             return Err(self.failed(&error));
         }
-        self.wal.end_turn(tail)?;
+        self.wal.unlock_tail(tail)?;
         self.count(&batch, bytes);
         Ok(())
     }
@@ -238,7 +238,7 @@ impl Engine for RocksEngine {
         self.record_synced(records)?;
         self.syncs.fetch_add(1, Ordering::Relaxed);
         self.update_pressure();
-        self.end_long_segment()
+        self.rotate_segment_if_due()
     }
 
     fn pressure(&self) -> f64 {

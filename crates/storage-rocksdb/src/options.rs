@@ -28,10 +28,10 @@ const UNREACHED_FILES: i32 = 1 << 30;
 
 /// Factor by which a segment may exceed its size limit before it reaches the minimum age. Two such segments are in
 /// memtables during a flush, and must stay below [`RocksOptions::slowdown_bytes`].
-const YOUNG_SEGMENT_FACTOR: u64 = 5;
+const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
-const BACKGROUND_TURN_US: i64 = 10_000;
+const RATE_LIMITER_REFILL_US: i64 = 10_000;
 
 /// Settings of one database. Sizes are bytes.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub struct RocksOptions {
     /// Size of a WAL segment at which the next segment and a flush are started. Default 16 MiB.
     ///
     /// Small segments are cheap because their files and memory are recycled soon (docs/design/storage.md).
-    pub lap_bytes: u64,
+    pub segment_size_bytes: u64,
     /// Minimum age of a WAL segment. A newer segment may grow to five times the size limit. Default 500 ms.
     ///
     /// Log entries and immediately consumed items are deleted within tens of milliseconds. A flush skips deleted data,
@@ -51,12 +51,12 @@ pub struct RocksOptions {
     ///
     /// RocksDB's default of 4 compacts twice as often, each time with all lower levels, which cost a third of a busy
     /// host's CPU.
-    pub young_files: i32,
+    pub l0_compaction_trigger: i32,
     /// Number of L0 files that triggers compaction of the state family. Default 40.
     ///
     /// Each compaction rewrites all recent state; a trigger of 8 cost a seventh of the send throughput on two cores. A
     /// read checks the bloom filters of at most this many L0 files.
-    pub state_young_files: i32,
+    pub state_l0_compaction_trigger: i32,
     /// Thresholds at which clients are throttled (`slowdown_`) and rejected (`stop_`):
     /// - L0 files of all families: default 200 and 600
     /// - bytes in memtables: default 192 and 352 MiB
@@ -97,10 +97,10 @@ impl Default for RocksOptions {
     fn default() -> Self {
         RocksOptions {
             block_cache_bytes: 192 * MIB,
-            lap_bytes: 16 * MIB as u64,
+            segment_size_bytes: 16 * MIB as u64,
             min_segment_age: Duration::from_millis(500),
-            young_files: 8,
-            state_young_files: 40,
+            l0_compaction_trigger: 8,
+            state_l0_compaction_trigger: 40,
             slowdown_files: 200,
             stop_files: 600,
             slowdown_bytes: 192 * MIB as u64,
@@ -122,8 +122,8 @@ impl Default for RocksOptions {
 impl RocksOptions {
     /// True when a segment of this length and age should end.
     pub(crate) fn is_segment_complete(&self, bytes: u64, age: Duration) -> bool {
-        let factor = if age < self.min_segment_age { YOUNG_SEGMENT_FACTOR } else { 1 };
-        bytes >= self.lap_bytes.saturating_mul(factor)
+        let factor = if age < self.min_segment_age { SEGMENT_GROWTH_FACTOR } else { 1 };
+        bytes >= self.segment_size_bytes.saturating_mul(factor)
     }
 
     pub(crate) fn database(&self, cache: &Cache) -> Options {
@@ -146,7 +146,7 @@ impl RocksOptions {
         let memory = WriteBufferManager::new_write_buffer_manager_with_cache(UNREACHED_BYTES, false, cache.clone());
         options.set_write_buffer_manager(&memory);
         if let Some(rate) = self.background_bytes_per_second {
-            options.set_ratelimiter(i64::try_from(rate).unwrap_or(i64::MAX), BACKGROUND_TURN_US, 10);
+            options.set_ratelimiter(i64::try_from(rate).unwrap_or(i64::MAX), RATE_LIMITER_REFILL_US, 10);
         }
         // The end of a scan must not wait for the deletion of files.
         options.set_avoid_unnecessary_blocking_io(true);
@@ -164,7 +164,7 @@ impl RocksOptions {
     /// Returns the column family that stores the last WAL record number; see `engine::progress`.
     pub(crate) fn progress_family(&self) -> ColumnFamilyDescriptor {
         let mut options = Options::default();
-        options.set_level_zero_file_num_compaction_trigger(self.young_files);
+        options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
         without_stalls(&mut options);
         ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options)
     }
@@ -176,7 +176,7 @@ impl RocksOptions {
         // host's CPU.
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_bottommost_compression_type(DBCompressionType::Lz4);
-        options.set_level_zero_file_num_compaction_trigger(self.young_files);
+        options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
         let mut tables = tables(cache);
         // Only the state family needs bloom filters: the others are scanned from known keys.
         if family == Family::State {
@@ -189,7 +189,7 @@ impl RocksOptions {
     }
 
     fn tune_state(&self, options: &mut Options) {
-        options.set_level_zero_file_num_compaction_trigger(self.state_young_files);
+        options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
         let (no_window, no_count) = (0, 0);
         options.add_compact_on_deletion_collector_factory(no_window, no_count, self.state_deleted_part);

@@ -66,10 +66,10 @@ pub struct RocksStaging {
     engine: Arc<RocksEngine>,
     family: Family,
     order: StagedOrder,
-    gathered: Gathered,
+    gathered: StagedData,
 }
 
-enum Gathered {
+enum StagedData {
     /// A batch with the range deletion and the key-value pairs so far.
     Batch(WriteBatch),
     Files(Files),
@@ -79,7 +79,7 @@ impl RocksStaging {
     pub fn new(engine: Arc<RocksEngine>, family: Family, range: KeyRange) -> Self {
         let mut batch = WriteBatch::new();
         batch.delete_range(family, range.clone());
-        RocksStaging { engine, family, order: StagedOrder::new(range), gathered: Gathered::Batch(batch) }
+        RocksStaging { engine, family, order: StagedOrder::new(range), gathered: StagedData::Batch(batch) }
     }
 }
 
@@ -87,39 +87,39 @@ impl Staging for RocksStaging {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
         self.order.take(key)?;
         match &mut self.gathered {
-            Gathered::Batch(batch) => {
+            StagedData::Batch(batch) => {
                 batch.put(self.family, key, value);
                 if batch.bytes() > self.engine.options.staged_write_bytes {
                     let mut files = Files::begin(&self.engine, self.family, &self.order.range().from)?;
                     for (key, value) in batch.operations().filter_map(|operation| operation.as_put()) {
                         files.put(&self.engine, key, value)?;
                     }
-                    self.gathered = Gathered::Files(files);
+                    self.gathered = StagedData::Files(files);
                 }
                 Ok(())
             }
-            Gathered::Files(files) => files.put(&self.engine, key, value),
+            StagedData::Files(files) => files.put(&self.engine, key, value),
         }
     }
 
     fn install(self: Box<Self>) -> Result<(), EngineError> {
         let RocksStaging { engine, family, order, gathered } = *self;
         match gathered {
-            Gathered::Batch(batch) => {
+            StagedData::Batch(batch) => {
                 engine.write(batch)?;
                 engine.sync()
             }
-            Gathered::Files(mut files) => {
+            StagedData::Files(mut files) => {
                 files.close(&engine, &order.range().to)?;
                 files.assert_disjoint(order.range());
-                engine.take_in(family, &files)
+                engine.ingest(family, &files)
             }
         }
     }
 }
 
 impl RocksEngine {
-    fn take_in(&self, family: Family, files: &Files) -> Result<(), EngineError> {
+    fn ingest(&self, family: Family, files: &Files) -> Result<(), EngineError> {
         let _one_at_a_time = self.staging.installing.lock();
         let paths: Vec<&Path> = files.closed.iter().map(|closed| &*closed.path).collect();
         let mut options = IngestExternalFileOptions::default();

@@ -168,7 +168,7 @@ mod tests {
     }
 
     /// Creates an empty manifest and a `CURRENT` file that names it.
-    fn furnish(folder: &Path) {
+    fn create_manifest(folder: &Path) {
         std::fs::write(folder.join("CURRENT"), "MANIFEST-000001\n").unwrap();
         std::fs::write(folder.join("MANIFEST-000001"), "").unwrap();
     }
@@ -177,7 +177,7 @@ mod tests {
     fn synced_position_survives_reopening_and_never_decreases() {
         let folder = tempfile::tempdir().unwrap();
         let mut record = SyncedSequence::open(folder.path()).unwrap();
-        furnish(folder.path());
+        create_manifest(folder.path());
         record.record(synced(7)).unwrap();
         record.record(synced(3)).unwrap();
         drop(record);
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_record_that_fails_its_checksum_is_refused() {
         let folder = tempfile::tempdir().unwrap();
-        furnish(folder.path());
+        create_manifest(folder.path());
         let whole = Synced { sequence: 7, manifest: ManifestMark { number: 1, length: 0, checksum: 0 } };
         std::fs::write(folder.path().join(FILE_NAME), encode(&whole)).unwrap();
         SyncedSequence::open(folder.path()).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     fn store_of_another_format_is_refused_but_not_reported_as_damaged() {
         for format in [FORMAT - 1, FORMAT + 1] {
             let folder = tempfile::tempdir().unwrap();
-            furnish(folder.path());
+            create_manifest(folder.path());
             let mut record = encode(&synced(7));
             record[28..CONTENT_BYTES].copy_from_slice(&format.to_le_bytes());
             let checksum = crc32c::crc32c(&record[..CONTENT_BYTES]);

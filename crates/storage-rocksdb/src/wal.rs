@@ -80,14 +80,14 @@ pub struct Tail {
 }
 
 /// The WAL files found when a store opens.
-pub struct Found {
+pub struct WalFiles {
     folder: PathBuf,
     /// The last segment and, if recovery may need it, the previous one.
     segments: Vec<(Header, PathBuf)>,
 }
 
-impl Found {
-    pub fn read(folder: &Path) -> Result<Found, EngineError> {
+impl WalFiles {
+    pub fn read(folder: &Path) -> Result<WalFiles, EngineError> {
         let mut segments = Vec::new();
         for place in 0..FILES {
             let path = path(folder, place);
@@ -103,7 +103,7 @@ impl Found {
             let first = last.segment - u64::from(last.needs_previous);
             segments.retain(|(header, _)| header.segment >= first);
         }
-        Ok(Found { folder: folder.to_owned(), segments })
+        Ok(WalFiles { folder: folder.to_owned(), segments })
     }
 
     /// Calls `apply` in order for every record after number `flushed`; earlier records are in SST files. Each record is
@@ -138,7 +138,7 @@ impl Found {
                     return Err(damaged(format!("segment {} ends at record {end} of {next}", header.segment)));
                 }
                 Some(_) => {}
-                None if records.has_synced_behind() => {
+                None if records.next_record_was_synced() => {
                     return Err(damaged(format!("record {} is damaged, and was synced", end + 1)));
                 }
                 None => return Ok(end.max(flushed)),
@@ -171,7 +171,7 @@ impl Found {
 
 impl Wal {
     /// Locks the end of the log for adding a record. The holder must not wait for the disk.
-    pub fn turn(&self) -> MutexGuard<'_, Tail> {
+    pub fn lock_tail(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock()
     }
 
@@ -184,7 +184,7 @@ impl Wal {
     }
 
     /// Releases the lock after adding a record, and writes the buffer to the file if it is large.
-    pub fn end_turn(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
+    pub fn unlock_tail(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);

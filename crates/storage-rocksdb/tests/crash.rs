@@ -137,7 +137,8 @@ fn a_power_cut_leaves_a_prefix_that_holds_all_that_was_synced() {
 #[test]
 fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
     let folder = tempfile::tempdir().unwrap();
-    let options = RocksOptions { lap_bytes: 4 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
+    let options =
+        RocksOptions { segment_size_bytes: 4 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
     let mut synced = 0;
     for number in 0..400 {

@@ -28,10 +28,10 @@ struct Sample {
 /// obsolete.
 fn options() -> RocksOptions {
     RocksOptions {
-        lap_bytes: 64 << 10,
+        segment_size_bytes: 64 << 10,
         min_segment_age: Duration::ZERO,
-        young_files: 1_000,
-        state_young_files: 1_000,
+        l0_compaction_trigger: 1_000,
+        state_l0_compaction_trigger: 1_000,
         staged_write_bytes: 4 << 10,
         staged_file_bytes: 16 << 10,
         ..RocksOptions::default()
@@ -336,7 +336,8 @@ fn scrub_finds_corruption_in_unread_data() {
 fn corruption_found_by_compaction_fails_the_next_write() {
     let folder = empty_folder();
     let damage = Damage::unattended();
-    let options = RocksOptions { lap_bytes: 64 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
+    let options =
+        RocksOptions { segment_size_bytes: 64 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, damage.clone()).unwrap();
     let (begun, mut damaged, mut number) = (Instant::now(), false, 0u32);
     let refused = loop {

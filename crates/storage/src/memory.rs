@@ -163,14 +163,14 @@ impl Staging for MemoryStaging {
 
 /// Identifies a state of the store by crash count and batch sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Moment {
+struct StoreVersion {
     crashes: u64,
     sequence: u64,
 }
 
 struct MemoryView {
     engine: Arc<MemoryEngine>,
-    moment: Moment,
+    moment: StoreVersion,
 }
 
 impl EngineView for MemoryView {
@@ -204,7 +204,7 @@ enum Direction {
 /// The pairs of a range as of one moment, copied a chunk at a time.
 struct Scan<'a> {
     engine: &'a MemoryEngine,
-    moment: Moment,
+    moment: StoreVersion,
     family: Family,
     direction: Direction,
     /// Bounds of the part of the range that is not copied yet.
@@ -217,7 +217,13 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn new(engine: &'a MemoryEngine, moment: Moment, family: Family, range: KeyRange, direction: Direction) -> Self {
+    fn new(
+        engine: &'a MemoryEngine,
+        moment: StoreVersion,
+        family: Family,
+        range: KeyRange,
+        direction: Direction,
+    ) -> Self {
         Scan {
             engine,
             moment,
@@ -272,7 +278,7 @@ impl Iterator for Scan<'_> {
 
 struct ScanPin<'a> {
     engine: &'a MemoryEngine,
-    moment: Moment,
+    moment: StoreVersion,
 }
 
 impl Drop for ScanPin<'_> {
@@ -414,11 +420,11 @@ impl Store {
         self.forget();
     }
 
-    fn newest(&self) -> Moment {
-        Moment { crashes: self.crashes, sequence: self.written }
+    fn newest(&self) -> StoreVersion {
+        StoreVersion { crashes: self.crashes, sequence: self.written }
     }
 
-    fn check(&self, moment: Moment) -> Result<(), EngineError> {
+    fn check(&self, moment: StoreVersion) -> Result<(), EngineError> {
         self.check_process(moment.crashes)
     }
 
@@ -427,13 +433,13 @@ impl Store {
     }
 
     /// Keeps the newest state readable until it is unpinned.
-    fn pin(&mut self) -> Moment {
+    fn pin(&mut self) -> StoreVersion {
         let moment = self.newest();
         *self.pins.entry(moment.sequence).or_default() += 1;
         moment
     }
 
-    fn unpin(&mut self, moment: Moment) {
+    fn unpin(&mut self, moment: StoreVersion) {
         // A crash has already cleared all older pins.
         if moment.crashes != self.crashes {
             return;

@@ -33,12 +33,12 @@ pub enum Figure {
     Whole(u64),
     /// A floating-point value, used for seconds.
     Real(f64),
-    Spread(Spread),
+    HistogramData(HistogramData),
 }
 
 /// A snapshot of a histogram's bucket counts and sum.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Spread {
+pub struct HistogramData {
     /// Number of values in each bucket. The last bucket counts values above the highest bound.
     pub counts: Vec<u64>,
     /// Sum of all values, in the metric's integer unit (nanoseconds for durations).
@@ -72,7 +72,7 @@ impl Figures {
         let known = metric.labels.iter();
         let fits = known.len() == labels.len() && known.zip(labels).all(|(label, value)| label.values.allow(*value));
         assert!(fits, "{} has other labels than {labels:?}", metric.name);
-        let is_spread = matches!(figure, Figure::Spread(_));
+        let is_spread = matches!(figure, Figure::HistogramData(_));
         assert_eq!(is_spread, matches!(metric.kind, Kind::Histogram(_)), "{} is of another kind", metric.name);
         let family = self.0.entry(metric.name).or_insert_with(|| Family { metric, figures: BTreeMap::new() });
         family.figures.insert(labels.to_vec(), figure);
@@ -84,7 +84,7 @@ impl Figures {
     }
 }
 
-impl Spread {
+impl HistogramData {
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 
-use crate::figures::{Figure, Figures, Spread};
+use crate::figures::{Figure, Figures, HistogramData};
 use crate::metric::{Kind, LabelValue, Metric};
 use crate::{metrics, trace};
 
@@ -61,9 +61,9 @@ impl Histogram {
         self.record(time.as_nanos().try_into().unwrap_or(u64::MAX));
     }
 
-    pub fn spread(&self) -> Spread {
+    pub fn spread(&self) -> HistogramData {
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();
-        Spread { counts, sum: self.sum.load(Ordering::Relaxed) }
+        HistogramData { counts, sum: self.sum.load(Ordering::Relaxed) }
     }
 }
 
@@ -100,7 +100,7 @@ impl HostInstruments {
             (&metrics::WRITES_SLOWED, &self.writes_slowed),
         ];
         for (metric, histogram) in spreads {
-            figures.put(metric, &[], Figure::Spread(histogram.spread()));
+            figures.put(metric, &[], Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::WRITES_REFUSED, self.writes_refused.count());
     }
@@ -136,7 +136,7 @@ impl GatewayInstruments {
             // Strip the package name, which is the same for all methods.
             let method = path.rsplit_once('.').map_or(*path, |(_, method)| method);
             let labels = [LabelValue::Name(method), LabelValue::Name(metrics::CODES[*code])];
-            figures.put(&metrics::CALL_DURATION, &labels, Figure::Spread(histogram.spread()));
+            figures.put(&metrics::CALL_DURATION, &labels, Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::ATTEMPTS_FAILED, self.attempts_failed.count());
         figures.set_by(&metrics::SESSION_FRAMES, LabelValue::Name("in"), self.frames_in.count());
@@ -157,7 +157,7 @@ mod tests {
         for commands in [0, 1, 2, 3, 1_024, 1_025] {
             histogram.record(commands);
         }
-        let Spread { counts, sum } = histogram.spread();
+        let HistogramData { counts, sum } = histogram.spread();
         assert_eq!(counts, [2, 1, 1, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
         assert_eq!(sum, 2_055);
     }
@@ -176,7 +176,7 @@ mod tests {
             .figures
             .iter()
             .map(|(labels, figure)| {
-                let Figure::Spread(spread) = figure else { panic!("not a histogram") };
+                let Figure::HistogramData(spread) = figure else { panic!("not a histogram") };
                 (labels.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), spread.count())
             })
             .collect();

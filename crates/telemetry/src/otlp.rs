@@ -12,7 +12,7 @@ use opentelemetry_proto::tonic::metrics::v1::{
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
 
-use crate::figures::{Family, Figure, Figures, Spread};
+use crate::figures::{Family, Figure, Figures, HistogramData};
 use crate::metric::{self, Kind, LabelValue};
 use crate::settings::Identity;
 use crate::start_times::StartTimes;
@@ -58,7 +58,7 @@ fn metric(Family { metric, figures }: &Family, times: Times<'_>) -> Metric {
         }
         Kind::Histogram(bounds) => {
             let point = |(labels, figure): (&Vec<LabelValue>, &Figure)| match figure {
-                Figure::Spread(spread) => Some(spread_point(metric, labels, bounds, spread, times)),
+                Figure::HistogramData(spread) => Some(spread_point(metric, labels, bounds, spread, times)),
                 Figure::Whole(_) | Figure::Real(_) => None,
             };
             Data::Histogram(Histogram {
@@ -85,7 +85,7 @@ fn number(
     let value = match figure {
         Figure::Whole(value) => Number::AsInt(i64::try_from(*value).unwrap_or(i64::MAX)),
         Figure::Real(value) => Number::AsDouble(*value),
-        Figure::Spread(_) => return None,
+        Figure::HistogramData(_) => return None,
     };
     Some(NumberDataPoint {
         attributes: attributes(metric, labels),
@@ -100,7 +100,7 @@ fn spread_point(
     metric: &metric::Metric,
     labels: &[LabelValue],
     bounds: &[u64],
-    spread: &Spread,
+    spread: &HistogramData,
     times: Times<'_>,
 ) -> HistogramDataPoint {
     let parts = metric.unit.parts() as f64;

@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 
-use crate::figures::{Family, Figure, Figures, Spread};
+use crate::figures::{Family, Figure, Figures, HistogramData};
 use crate::metric::{Kind, LabelValue, Metric};
 
 /// HTTP path of the metrics page.
@@ -37,14 +37,14 @@ fn write(page: &mut String, Family { metric, figures }: &Family) -> fmt::Result 
         match figure {
             Figure::Whole(value) => writeln!(page, "{name}{} {value}", braced(&labels))?,
             Figure::Real(value) => writeln!(page, "{name}{} {value}", braced(&labels))?,
-            Figure::Spread(spread) => write_spread(page, &name, metric, &labels, spread)?,
+            Figure::HistogramData(spread) => write_spread(page, &name, metric, &labels, spread)?,
         }
     }
     Ok(())
 }
 
 /// Writes a histogram's series. Buckets are cumulative, and `le` is the upper bound.
-fn write_spread(page: &mut String, name: &str, metric: &Metric, labels: &str, spread: &Spread) -> fmt::Result {
+fn write_spread(page: &mut String, name: &str, metric: &Metric, labels: &str, spread: &HistogramData) -> fmt::Result {
     let Kind::Histogram(bounds) = metric.kind else { return Ok(()) };
     let parts = metric.unit.parts() as f64;
     let bounds = bounds.iter().map(|bound| (*bound as f64 / parts).to_string()).chain(["+Inf".to_owned()]);
@@ -89,7 +89,7 @@ mod tests {
             duration.record_time(Duration::from_millis(ms));
         }
         let mut figures = Figures::default();
-        figures.put(&metrics::ENTRY_DURATION, &[], Figure::Spread(duration.spread()));
+        figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));
         figures.set_by(&metrics::ITEMS_SENT, LabelValue::Number(10), 7);
         figures.set_by(&metrics::ITEMS_SENT, LabelValue::Number(2), 5);
         figures.put(&metrics::PROCESS_CPU, &[], Figure::Real(0.25));

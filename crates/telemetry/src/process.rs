@@ -83,7 +83,7 @@ mod tests {
             match family.unwrap_or_else(|| panic!("no {}", metric.name)).figures[&Vec::new()] {
                 Figure::Whole(value) => value as f64,
                 Figure::Real(value) => value,
-                Figure::Spread(_) => panic!("{} is a histogram", metric.name),
+                Figure::HistogramData(_) => panic!("{} is a histogram", metric.name),
             }
         };
         assert!(metrics::PROCESS.metrics.iter().all(|metric| value(metric) >= 0.0));

@@ -22,7 +22,7 @@ use crate::export::{Exporter, Route};
 use crate::figures::Source;
 use crate::logs::Lines;
 use crate::settings::{Collector, Identity, Settings};
-use crate::trace::{self, Chooser};
+use crate::trace::{self, RootSampler};
 
 /// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
@@ -152,10 +152,10 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
 /// Returns the filter for exported spans: only Conclave's own, and only the fraction `part` of root spans. Both filters
 /// set a maximum level hint, because otherwise every log statement of any level would be evaluated.
 fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
-    let chooser = Chooser::new(part);
+    let chooser = RootSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
         trace::TARGET => true,
-        trace::BEGINNING => chooser.takes_next(),
+        trace::BEGINNING => chooser.samples_next(),
         _ => false,
     })
     .with_callsite_filter(|metadata| match metadata.target() {

@@ -101,14 +101,14 @@ impl Headers for BTreeMap<String, String> {
 pub fn edge_call(path: &str, headers: &impl Headers) -> Span {
     match caller(headers) {
         None => call!(BEGINNING, path),
-        Some(caller) if is_kept(&caller) => belonging_to(caller, call!(TARGET, path)),
+        Some(caller) if is_sampled_context(&caller) => belonging_to(caller, call!(TARGET, path)),
         Some(_) => Span::none(),
     }
 }
 
 /// Creates the span of a call that reaches a host, or of a session frame that carries headers.
 pub fn host_call(path: &str, headers: &impl Headers) -> Span {
-    let caller = caller(headers).filter(is_kept);
+    let caller = caller(headers).filter(is_sampled_context);
     caller.map_or_else(Span::none, |caller| belonging_to(caller, call!(TARGET, path)))
 }
 
@@ -132,7 +132,7 @@ pub fn ended(span: &Span, code: i32) {
 
 /// Records the delivery of a queue item as a span in its sender's trace.
 pub fn delivered(headers: &impl Headers) {
-    if let Some(sender) = caller(headers).filter(is_kept) {
+    if let Some(sender) = caller(headers).filter(is_sampled_context) {
         belonging_to(sender, tracing::info_span!(target: TARGET, parent: None, "deliver", otel.kind = "internal"));
     }
 }
@@ -253,17 +253,17 @@ pub(crate) fn is_ours(target: &str) -> bool {
 
 /// Samples new traces: selects a fixed fraction of calls, spread pseudo-randomly.
 #[derive(Debug)]
-pub(crate) struct Chooser {
+pub(crate) struct RootSampler {
     seen: AtomicU64,
     part: f64,
 }
 
-impl Chooser {
+impl RootSampler {
     pub(crate) fn new(part: f64) -> Self {
-        Chooser { seen: AtomicU64::new(0), part }
+        RootSampler { seen: AtomicU64::new(0), part }
     }
 
-    pub(crate) fn takes_next(&self) -> bool {
+    pub(crate) fn samples_next(&self) -> bool {
         // Fibonacci hashing: multiples of the golden ratio are evenly distributed, and consecutive ones are far apart.
         const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
         let number = self.seen.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN_RATIO);
@@ -271,7 +271,7 @@ impl Chooser {
     }
 }
 
-fn is_kept(caller: &Context) -> bool {
+fn is_sampled_context(caller: &Context) -> bool {
     caller.span().span_context().is_sampled()
 }
 
@@ -327,8 +327,8 @@ mod tests {
     fn sampler_selects_the_configured_fraction_of_calls() {
         const CALLS: usize = 10_000;
         for (part, expected) in [(0.0, 0), (0.01, 100), (0.3, 3_000), (1.0, CALLS)] {
-            let chooser = Chooser::new(part);
-            let taken = (0..CALLS).filter(|_| chooser.takes_next()).count();
+            let chooser = RootSampler::new(part);
+            let taken = (0..CALLS).filter(|_| chooser.samples_next()).count();
             assert!(taken.abs_diff(expected) <= 2, "{taken} instead of {expected}");
         }
     }

@@ -216,7 +216,7 @@ fn figures_of_b(figures: &mut Figures) {
     figures.set_by(&metrics::REPLICA_APPLIED, LabelValue::Number(7), 1_000_000);
     let duration = Histogram::new(&metrics::ENTRY_DURATION);
     duration.record_time(Duration::from_millis(2));
-    figures.put(&metrics::ENTRY_DURATION, &[], Figure::Spread(duration.spread()));
+    figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));
 }
 
 fn check_metrics(sent: &[ResourceMetrics]) {

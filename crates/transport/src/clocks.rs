@@ -10,7 +10,7 @@ use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;
 
 /// Maximum age of a reading. Older ones are dropped, so that entries of removed nodes do not accumulate.
-const KEEP: Duration = Duration::from_secs(600);
+const MAX_READING_AGE: Duration = Duration::from_secs(600);
 
 /// The last wall clock time that one node reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl PeerClocks {
         self.clock.wall()
     }
 
-    pub(crate) fn hear(&self, node: NodeUuid, wall: Timestamp) {
+    pub(crate) fn record_clock(&self, node: NodeUuid, wall: Timestamp) {
         let heard = self.clock.monotonic();
         let mut readings = self.readings.lock();
         readings.retain(|_, reading| is_fresh(reading, heard));
@@ -60,7 +60,7 @@ impl PeerClocks {
 }
 
 fn is_fresh(reading: &ClockReading, now: Duration) -> bool {
-    now.saturating_sub(reading.heard) <= KEEP
+    now.saturating_sub(reading.heard) <= MAX_READING_AGE
 }
 
 #[cfg(test)]
@@ -69,12 +69,12 @@ mod tests {
 
     use super::*;
 
-    struct Hands {
+    struct FakeClock {
         wall: AtomicU64,
         monotonic: AtomicU64,
     }
 
-    impl Clock for Hands {
+    impl Clock for FakeClock {
         fn wall(&self) -> Timestamp {
             Timestamp(self.wall.load(Ordering::Relaxed))
         }
@@ -86,10 +86,10 @@ mod tests {
 
     #[test]
     fn peer_clock_reading_ignores_wall_clock_jumps_and_expires() {
-        let hands = Arc::new(Hands { wall: AtomicU64::new(10_000), monotonic: AtomicU64::new(5) });
+        let hands = Arc::new(FakeClock { wall: AtomicU64::new(10_000), monotonic: AtomicU64::new(5) });
         let clocks = PeerClocks::new(hands.clone());
         let node = NodeUuid([1; 16]);
-        clocks.hear(node, Timestamp(7_500));
+        clocks.record_clock(node, Timestamp(7_500));
         hands.wall.store(99_999_999, Ordering::Relaxed);
         assert_eq!(
             clocks.reading(node),

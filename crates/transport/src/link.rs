@@ -108,7 +108,7 @@ impl Link {
                     tracing::debug!(address = self.target.address, lane = ?self.lane, "peer lane is up");
                     *self.state.down.lock() = None;
                     pause = shortest;
-                    self.converse(line).await
+                    self.exchange_calls(line).await
                 }
                 Err(reason) => reason,
             };
@@ -128,7 +128,7 @@ impl Link {
         }
     }
 
-    async fn connect(&self) -> Result<Line, PeerError> {
+    async fn connect(&self) -> Result<PeerConnection, PeerError> {
         let limit = self.context.options.connect_timeout;
         match timeout(limit, self.open()).await {
             Ok(opened) => opened,
@@ -136,7 +136,7 @@ impl Link {
         }
     }
 
-    async fn open(&self) -> Result<Line, PeerError> {
+    async fn open(&self) -> Result<PeerConnection, PeerError> {
         let channel = self.dial().await?;
         // Capacity 1: while one message waits to be sent, frames accumulate for the next.
         let (outbound, messages) = mpsc::channel(1);
@@ -158,8 +158,8 @@ impl Link {
             .ok_or(HandshakeError::Malformed("hello"))
             .and_then(|hello| self.context.identity.confirm(hello, self.target.node))
             .map_err(|refusal| PeerError::Refused(refusal.to_string()))?;
-        let line = Line { peer, outbound, inbound };
-        line.hear(first.clock, &self.context.clocks);
+        let line = PeerConnection { peer, outbound, inbound };
+        line.record_clock(first.clock, &self.context.clocks);
         Ok(line)
     }
 
@@ -178,7 +178,7 @@ impl Link {
     }
 
     /// Sends calls and receives responses until the connection is lost. Returns the cause.
-    async fn converse(&mut self, mut line: Line) -> PeerError {
+    async fn exchange_calls(&mut self, mut line: PeerConnection) -> PeerError {
         let context = self.context.clone();
         let pending = Pending::new(context.options.pending_calls);
         let reason = tokio::select! {
@@ -198,16 +198,16 @@ impl Link {
 }
 
 /// An open stream that has completed the handshake.
-struct Line {
+struct PeerConnection {
     peer: NodeUuid,
     outbound: mpsc::Sender<MuxMessage>,
     inbound: Streaming<MuxMessage>,
 }
 
-impl Line {
-    fn hear(&self, clock: Option<PeerClock>, clocks: &PeerClocks) {
+impl PeerConnection {
+    fn record_clock(&self, clock: Option<PeerClock>, clocks: &PeerClocks) {
         if let Some(clock) = clock {
-            clocks.hear(self.peer, Timestamp(clock.wall_ms));
+            clocks.record_clock(self.peer, Timestamp(clock.wall_ms));
         }
     }
 }
@@ -260,7 +260,7 @@ async fn receive_answers(
             Err(status) => return status,
         };
         if let Some(clock) = message.clock {
-            clocks.hear(peer, Timestamp(clock.wall_ms));
+            clocks.record_clock(peer, Timestamp(clock.wall_ms));
         }
         for frame in message.frames {
             pending.answer(frame);

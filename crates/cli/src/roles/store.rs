@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{io, process};
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_cluster::{DataFolder, StoreVerdict};
+use conclave_cluster::{DataFolder, StoreInvalidator};
 use conclave_storage::{Damage, EngineError};
 use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
 use conclave_types::Clock;
@@ -111,7 +111,7 @@ fn open_present(folder: &DataFolder) -> Result<Opened> {
 }
 
 /// Returns a handler that records the damage and aborts the process, so that no thread serves more data from the store.
-fn abort_on_damage(verdict: StoreVerdict) -> Arc<Damage> {
+fn abort_on_damage(verdict: StoreInvalidator) -> Arc<Damage> {
     Damage::new(move |reason| {
         match verdict.condemn(reason) {
             Ok(()) => error!(reason, "the store is damaged and condemned: the process stops"),

@@ -16,7 +16,12 @@ use super::{LostGroup, MetaRefusal};
 use crate::table::{ClusterTable, Node, Replica, Shard, ShardState};
 
 /// Replaces all replicas that `node` held in store number `lost`.
-pub(super) fn take(table: &mut ClusterTable, node: NodeUuid, lost: u32, given: u32) -> Result<(), MetaRefusal> {
+pub(super) fn replace_lost_replicas(
+    table: &mut ClusterTable,
+    node: NodeUuid,
+    lost: u32,
+    given: u32,
+) -> Result<(), MetaRefusal> {
     if let Some(group) = only_replica(table, node) {
         return Err(MetaRefusal::OnlyReplica { node, lost, group });
     }

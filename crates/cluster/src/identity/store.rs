@@ -30,9 +30,9 @@ const MAX_REASON_BYTES: usize = 512;
 
 /// Handle for marking the current store as unusable. May be used from any thread.
 #[derive(Debug, Clone)]
-pub struct StoreVerdict(Arc<Identity>);
+pub struct StoreInvalidator(Arc<Identity>);
 
-impl StoreVerdict {
+impl StoreInvalidator {
     /// Durably records that the store must not be used again. Only the first reason is kept.
     pub fn condemn(&self, reason: &str) -> Result<(), FolderError> {
         self.0.change(|record| {
@@ -76,8 +76,8 @@ impl DataFolder {
     }
 
     /// Returns a handle for marking the current store as unusable.
-    pub fn verdict(&self) -> StoreVerdict {
-        StoreVerdict(self.identity.clone())
+    pub fn verdict(&self) -> StoreInvalidator {
+        StoreInvalidator(self.identity.clone())
     }
 
     /// Records that the store exists. Call this after creating the store and before its first write.

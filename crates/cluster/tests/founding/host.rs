@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 pub const SHARDS: u16 = 8;
 
@@ -153,7 +153,7 @@ pub struct Host {
 impl Host {
     pub async fn failure(&self) -> Arc<ClusterError> {
         let mut failure = self.cluster.failure();
-        let failed = tokio::time::timeout(PATIENCE, failure.wait_for(Option::is_some)).await;
+        let failed = tokio::time::timeout(TIMEOUT, failure.wait_for(Option::is_some)).await;
         failed.expect("the host should have failed").unwrap().clone().unwrap()
     }
 
@@ -176,6 +176,6 @@ impl Host {
 
 pub async fn table_where(mut watch: TableWatch, holds: impl Fn(&ClusterTable) -> bool) -> Arc<ClusterTable> {
     let found = watch.wait_for(|table| table.as_deref().is_some_and(&holds));
-    let found = tokio::time::timeout(PATIENCE, found).await.expect("the table never came to this");
+    let found = tokio::time::timeout(TIMEOUT, found).await.expect("the table never came to this");
     found.unwrap().clone().unwrap()
 }

@@ -35,7 +35,7 @@ impl Assignment {
         self.load[node]
     }
 
-    pub(super) fn has_room(&self, node: usize) -> bool {
+    pub(super) fn has_capacity(&self, node: usize) -> bool {
         self.load[node] < self.bound[node]
     }
 
@@ -64,7 +64,7 @@ impl Assignment {
         };
         reach(&mut reached, &mut open, shard, None);
         while let Some(node) = open.pop_front() {
-            if self.has_room(node) {
+            if self.has_capacity(node) {
                 self.exchange(node, reached);
                 return true;
             }

@@ -96,14 +96,14 @@ proptest! {
     #[test]
     fn replanning_an_executed_plan_changes_nothing(input in cluster()) {
         let first = planned(&input);
-        let again = planned(&PlanInput { current: first.carried_out(), ..input });
+        let again = planned(&PlanInput { current: first.resulting_placement(), ..input });
         prop_assert_eq!(again, first);
     }
 
     /// The load bounds hold even if the current placement comes from an unrelated cluster.
     #[test]
     fn plan_is_valid_from_any_current_placement(before in cluster(), after in cluster()) {
-        let current = planned(&before).carried_out();
+        let current = planned(&before).resulting_placement();
         let input = PlanInput { current, ..after };
         assert_sound(&input, &planned(&input));
     }
@@ -121,7 +121,7 @@ proptest! {
     fn adding_a_node_moves_at_most_its_fair_share(count in 3..12_u8) {
         let nodes: Vec<_> = (0..=count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes[..usize::from(count)].to_vec(), 128));
-        let after = planned(&PlanInput { current: before.carried_out(), ..input(nodes, 128) });
+        let after = planned(&PlanInput { current: before.resulting_placement(), ..input(nodes, 128) });
         let fair_share = 128 * 3 / (usize::from(count) + 1) + 1;
         prop_assert!(moved(&before, &after) <= fair_share, "{} of {fair_share}", moved(&before, &after));
     }
@@ -132,7 +132,7 @@ proptest! {
         let nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes.clone(), 128));
         let lost = loads(&before)[&uuid(0)];
-        let after = planned(&PlanInput { current: before.carried_out(), ..input(nodes[1..].to_vec(), 128) });
+        let after = planned(&PlanInput { current: before.resulting_placement(), ..input(nodes[1..].to_vec(), 128) });
         prop_assert!(moved(&before, &after) <= lost + lost / 4, "{} for {lost}", moved(&before, &after));
     }
 }
@@ -164,7 +164,7 @@ fn replicas_move_apart_when_zones_are_named() {
     let nodes = |zone: fn(u8) -> &'static str| (0..6_u8).map(|number| up(number, zone(number))).collect::<Vec<_>>();
     let before = planned(&input(nodes(|_| ""), 64));
     let zoned = nodes(|number| ["a", "b", "c"][usize::from(number) % 3]);
-    let after = planned(&PlanInput { current: before.carried_out(), ..input(zoned, 64) });
+    let after = planned(&PlanInput { current: before.resulting_placement(), ..input(zoned, 64) });
     for shard in &after.shards {
         assert_eq!(shard.replicas.iter().map(|node| node.0[0] % 3).collect::<BTreeSet<_>>().len(), 3);
     }
@@ -181,7 +181,7 @@ fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
     for count in [3, 4, 5] {
         let before = planned(&input(with_state(count, 0, NodeState::Up), 64));
         let nodes = with_state(count, 0, NodeState::Draining);
-        let after = planned(&PlanInput { current: before.carried_out(), ..input(nodes, 64) });
+        let after = planned(&PlanInput { current: before.resulting_placement(), ..input(nodes, 64) });
         assert_eq!(moved(&before, &after), 0, "{count} nodes");
         assert!(!leader_loads(&after).contains_key(&uuid(0)));
     }
@@ -191,7 +191,7 @@ fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
 fn leaving_node_is_assigned_no_replicas() {
     let before = planned(&input(with_state(5, 0, NodeState::Up), 64));
     let leaving = input(with_state(5, 0, NodeState::Leaving), 64);
-    let after = planned(&PlanInput { current: before.carried_out(), ..leaving });
+    let after = planned(&PlanInput { current: before.resulting_placement(), ..leaving });
     assert!(!loads(&after).contains_key(&uuid(0)));
     assert!(after.shards.iter().all(|shard| shard.replicas.len() == 3));
 }

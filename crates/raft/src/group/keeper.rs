@@ -16,7 +16,7 @@ use openraft::{Instant as _, ServerState};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep_until};
 
-use super::ticking::{Clock, Heard};
+use super::ticking::{LastLeaderContact, TickState};
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
 use crate::apply::ApplyProgress;
@@ -31,12 +31,12 @@ const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of batches into which a node splits its groups' heartbeats per interval. Heartbeats to the same peer in one
 /// batch share a message, which is the main cost, and no batch is large enough to delay a write.
-const HEARTBEAT_TURNS: u32 = 4;
+const HEARTBEAT_BATCHES: u32 = 4;
 
 pub(crate) struct Keeper {
     pub(crate) replica: ReplicaId,
     pub(crate) raft: OpenraftHandle,
-    pub(crate) heard: Arc<Heard>,
+    pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) scrub: LogScrub,
     pub(crate) options: RaftOptions,
@@ -62,8 +62,8 @@ impl Keeper {
         let mut server = self.raft.server_metrics();
         let mut compacted = self.raft.watch_snapshot_progress();
         let every = self.options.heartbeat_interval;
-        let turn = u32::from(self.log.group.0) % HEARTBEAT_TURNS;
-        let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_TURNS, every);
+        let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
+        let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_BATCHES, every);
         // Skip missed ticks, so that a late heartbeat does not shift this group out of its batch.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut look = interval(DAMAGE_INTERVAL);
@@ -75,9 +75,9 @@ impl Keeper {
             }
             let metrics = server.borrow_watched().clone();
             self.publish(&metrics);
-            self.note_held_by_all();
+            self.update_fully_replicated_index();
             self.compact_if_due().await;
-            let rests_until = self.set_clock(&metrics);
+            let rests_until = self.update_tick_timer(&metrics);
             tokio::select! {
                 changed = server.changed() => if changed.is_err() { break },
                 changed = self.applied.changed() => if changed.is_err() { break },
@@ -109,12 +109,12 @@ impl Keeper {
     }
 
     /// Enables openraft's tick timer only if an election may be due. Returns the time at which to decide again.
-    fn set_clock(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
-        let clock = Clock::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
-        self.raft.runtime_config().tick(clock == Clock::Runs);
+    fn update_tick_timer(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
+        let clock = TickState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
+        self.raft.runtime_config().tick(clock == TickState::Enabled);
         match clock {
-            Clock::RestsUntil(until) => Some(until),
-            Clock::Runs | Clock::Rests => None,
+            TickState::PausedUntil(until) => Some(until),
+            TickState::Enabled | TickState::Paused => None,
         }
     }
 
@@ -219,14 +219,14 @@ impl Keeper {
     ///
     /// It is capped at the commit index, because an uncommitted entry may still be replaced by one that the replicas do
     /// not have.
-    fn note_held_by_all(&self) {
+    fn update_fully_replicated_index(&self) {
         if self.state.led_since.is_none() {
             return;
         }
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let held = metrics.replication.iter().flatten().map(|(_, matched)| end_of(*matched)).min();
-        self.log.note_held_by_all(held.unwrap_or(0).min(end_of(metrics.local_committed)));
+        self.log.update_fully_replicated_index(held.unwrap_or(0).min(end_of(metrics.local_committed)));
     }
 
     /// Purges the log, keeping the entries that some replica lacks, up to a limit in entries and a limit in bytes.

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 /// Time at which this replica last accepted a call from its leader.
 #[derive(Debug, Default)]
-pub(crate) struct Heard(Mutex<Option<Instant>>);
+pub(crate) struct LastLeaderContact(Mutex<Option<Instant>>);
 
-impl Heard {
+impl LastLeaderContact {
     pub(crate) fn leader(&self) {
         *self.0.lock() = Some(Instant::now());
     }
@@ -27,26 +27,26 @@ impl Heard {
 
 /// The required state of openraft's tick timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Clock {
+pub(crate) enum TickState {
     /// The timer runs, because an election may be due.
-    Runs,
+    Enabled,
     /// The timer is off: this replica leads, and its background task triggers the heartbeats.
-    Rests,
+    Paused,
     /// The timer is off until this time, because the leader was heard recently.
-    RestsUntil(Instant),
+    PausedUntil(Instant),
 }
 
-impl Clock {
+impl TickState {
     /// `quiet` is how long a follower keeps the timer off after its leader's last call. It must be shorter than the
     /// time after which the follower starts an election.
-    pub(crate) fn of(state: ServerState, heard: &Heard, quiet: Duration, now: Instant) -> Clock {
+    pub(crate) fn of(state: ServerState, heard: &LastLeaderContact, quiet: Duration, now: Instant) -> TickState {
         match state {
-            ServerState::Leader => Clock::Rests,
+            ServerState::Leader => TickState::Paused,
             ServerState::Follower | ServerState::Learner => {
                 let until = heard.at().map(|at| at + quiet).filter(|until| *until > now);
-                until.map_or(Clock::Runs, Clock::RestsUntil)
+                until.map_or(TickState::Enabled, TickState::PausedUntil)
             }
-            ServerState::Candidate | ServerState::Shutdown => Clock::Runs,
+            ServerState::Candidate | ServerState::Shutdown => TickState::Enabled,
         }
     }
 }
@@ -59,24 +59,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn follower_disables_ticks_only_after_recent_leader_contact() {
-        let (heard, begun) = (Heard::default(), Instant::now());
-        let clock = |at| Clock::of(ServerState::Follower, &heard, QUIET, at);
-        assert_eq!(clock(begun), Clock::Runs, "nobody was heard yet");
+        let (heard, begun) = (LastLeaderContact::default(), Instant::now());
+        let clock = |at| TickState::of(ServerState::Follower, &heard, QUIET, at);
+        assert_eq!(clock(begun), TickState::Enabled, "nobody was heard yet");
         heard.leader();
-        assert_eq!(clock(begun), Clock::RestsUntil(begun + QUIET));
-        assert_eq!(clock(begun + QUIET), Clock::Runs);
+        assert_eq!(clock(begun), TickState::PausedUntil(begun + QUIET));
+        assert_eq!(clock(begun + QUIET), TickState::Enabled);
         tokio::time::advance(QUIET).await;
         heard.leader();
-        assert_eq!(clock(begun + QUIET), Clock::RestsUntil(begun + 2 * QUIET));
+        assert_eq!(clock(begun + QUIET), TickState::PausedUntil(begun + 2 * QUIET));
     }
 
     #[tokio::test(start_paused = true)]
     async fn candidate_needs_raft_ticks_and_leader_does_not() {
-        let heard = Heard::default();
+        let heard = LastLeaderContact::default();
         heard.leader();
-        let clock = |state| Clock::of(state, &heard, QUIET, Instant::now());
-        assert_eq!(clock(ServerState::Candidate), Clock::Runs);
-        assert_eq!(clock(ServerState::Leader), Clock::Rests);
-        assert_eq!(clock(ServerState::Learner), Clock::RestsUntil(Instant::now() + QUIET));
+        let clock = |state| TickState::of(state, &heard, QUIET, Instant::now());
+        assert_eq!(clock(ServerState::Candidate), TickState::Enabled);
+        assert_eq!(clock(ServerState::Leader), TickState::Paused);
+        assert_eq!(clock(ServerState::Learner), TickState::PausedUntil(Instant::now() + QUIET));
     }
 }

@@ -13,7 +13,7 @@ use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{Contained, HASH_SEED, Malformed, Pairs, SnapshotState};
+use super::{EmbeddedMeta, HASH_SEED, Malformed, Pairs, SnapshotState};
 use crate::keys;
 use crate::types::SnapshotMeta;
 
@@ -40,7 +40,7 @@ pub(crate) struct ReceivedEnd {
 }
 
 /// Result of receiving one snapshot part.
-pub(crate) enum Taken {
+pub(crate) enum PartOutcome {
     /// The part was staged, and the next one is expected.
     Continue,
     /// The snapshot is complete and verified.
@@ -56,13 +56,13 @@ pub(crate) enum Taken {
 /// Holds the single snapshot transfer that a node is receiving, if any.
 #[derive(Default)]
 pub(crate) struct Incoming {
-    present: Option<Gathering>,
+    present: Option<PartialSnapshot>,
 }
 
-struct Gathering {
+struct PartialSnapshot {
     transfer: Transfer,
     staging: Box<dyn Staging>,
-    contained: Contained,
+    contained: EmbeddedMeta,
     parts: u64,
     total_bytes: u64,
     hash: Xxh3,
@@ -90,11 +90,11 @@ impl From<EngineError> for Refusal {
     }
 }
 
-impl From<Refusal> for Taken {
+impl From<Refusal> for PartOutcome {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::Part(reason) => Taken::Restart(reason),
-            Refusal::Engine(error) => Taken::Failed(error),
+            Refusal::Part(reason) => PartOutcome::Restart(reason),
+            Refusal::Engine(error) => PartOutcome::Failed(error),
         }
     }
 }
@@ -107,21 +107,21 @@ impl Incoming {
         transfer: Transfer,
         part: ReceivedPart,
         idle_limit: Duration,
-    ) -> Taken {
+    ) -> PartOutcome {
         let now = Instant::now();
         if part.sequence == 0 {
             if self.is_taken(transfer, now, idle_limit) {
-                return Taken::Busy;
+                return PartOutcome::Busy;
             }
             // Drop the previous staging area before creating a new one.
             self.present = None;
-            match Gathering::begin(engine, transfer, now) {
+            match PartialSnapshot::begin(engine, transfer, now) {
                 Ok(gathering) => self.present = Some(gathering),
-                Err(error) => return Taken::Failed(error),
+                Err(error) => return PartOutcome::Failed(error),
             }
         }
         let Some(mut gathering) = self.present.take_if(|present| present.transfer == transfer) else {
-            return Taken::Restart("no such transfer is under way");
+            return PartOutcome::Restart("no such transfer is under way");
         };
         gathering.last_part_at = now;
         if let Err(refusal) = gathering.add(&part) {
@@ -131,9 +131,9 @@ impl Incoming {
             None => {
                 reached(Point::SnapshotReceiving);
                 self.present = Some(gathering);
-                Taken::Continue
+                PartOutcome::Continue
             }
-            Some(end) => gathering.finish(end).unwrap_or_else(Taken::from),
+            Some(end) => gathering.finish(end).unwrap_or_else(PartOutcome::from),
         }
     }
 
@@ -151,12 +151,12 @@ impl Incoming {
     }
 }
 
-impl Gathering {
+impl PartialSnapshot {
     fn begin(engine: &Arc<dyn Engine>, transfer: Transfer, now: Instant) -> Result<Self, EngineError> {
-        Ok(Gathering {
+        Ok(PartialSnapshot {
             transfer,
             staging: engine.clone().stage(Family::State, keys::state(transfer.group))?,
-            contained: Contained::default(),
+            contained: EmbeddedMeta::default(),
             parts: 0,
             total_bytes: 0,
             hash: Xxh3::with_seed(HASH_SEED),
@@ -182,7 +182,7 @@ impl Gathering {
         Ok(())
     }
 
-    fn finish(self, end: ReceivedEnd) -> Result<Taken, Refusal> {
+    fn finish(self, end: ReceivedEnd) -> Result<PartOutcome, Refusal> {
         let differs = self.total_bytes != end.total_bytes || self.hash.digest() != end.hash;
         if differs && !planted(Bug::SkipSnapshotChecksum) {
             return Err(Refusal::Part("the whole differs from what was sent"));
@@ -190,7 +190,7 @@ impl Gathering {
         if self.contained.meta != end.meta {
             return Err(Refusal::Part("the state is not the one that was announced"));
         }
-        Ok(Taken::Complete(end.meta, SnapshotState::Staged(self.staging)))
+        Ok(PartOutcome::Complete(end.meta, SnapshotState::Staged(self.staging)))
     }
 }
 
@@ -243,9 +243,11 @@ mod tests {
     async fn snapshot_with_all_parts_is_staged_and_installs() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), Taken::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), PartOutcome::Continue));
         let taken = incoming.take(&engine, transfer(1), second, IDLE);
-        let Taken::Complete(found, SnapshotState::Staged(staging)) = taken else { panic!("both parts are there") };
+        let PartOutcome::Complete(found, SnapshotState::Staged(staging)) = taken else {
+            panic!("both parts are there")
+        };
         assert_eq!(found, meta());
         assert!(incoming.present.is_none(), "nothing stays behind");
         assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 0, "nothing shows before");
@@ -258,10 +260,10 @@ mod tests {
     async fn new_snapshot_transfer_replaces_an_abandoned_one() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, _] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), Taken::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), PartOutcome::Continue));
         let [first, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(2), first, IDLE), Taken::Continue));
-        assert!(matches!(incoming.take(&engine, transfer(2), second, IDLE), Taken::Complete(..)));
+        assert!(matches!(incoming.take(&engine, transfer(2), first, IDLE), PartOutcome::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(2), second, IDLE), PartOutcome::Complete(..)));
     }
 
     #[tokio::test]
@@ -277,11 +279,11 @@ mod tests {
             let [first, mut second] = parts();
             incoming.take(&engine, transfer(1), first, IDLE);
             damage(&mut second);
-            assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), Taken::Restart(_)));
+            assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
         }
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [_, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), Taken::Restart(_)));
+        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
     }
 
     #[tokio::test]
@@ -289,8 +291,8 @@ mod tests {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         let other = Transfer { group: GroupId(4), ..transfer(1) };
-        assert!(matches!(incoming.take(&engine, other, first, IDLE), Taken::Restart(_)));
-        assert!(matches!(incoming.take(&engine, other, second, IDLE), Taken::Restart(_)));
+        assert!(matches!(incoming.take(&engine, other, first, IDLE), PartOutcome::Restart(_)));
+        assert!(matches!(incoming.take(&engine, other, second, IDLE), PartOutcome::Restart(_)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -300,11 +302,11 @@ mod tests {
         incoming.take(&engine, transfer(1), first, IDLE);
         let other = Transfer { group: GroupId(4), ..transfer(1) };
         let [first, _] = parts();
-        assert!(matches!(incoming.take(&engine, other, first, IDLE), Taken::Busy));
+        assert!(matches!(incoming.take(&engine, other, first, IDLE), PartOutcome::Busy));
         tokio::time::advance(IDLE).await;
         let [first, _] = parts();
         let taken = incoming.take(&engine, other, first, IDLE);
-        assert!(matches!(taken, Taken::Restart(_)), "it is let in, and its keys are looked at");
+        assert!(matches!(taken, PartOutcome::Restart(_)), "it is let in, and its keys are looked at");
         assert!(incoming.present.is_none());
     }
 
@@ -316,6 +318,6 @@ mod tests {
         incoming.forget(GroupId(4));
         assert!(incoming.present.is_some());
         incoming.forget(GROUP);
-        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), Taken::Restart(_)));
+        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
     }
 }

@@ -8,7 +8,7 @@ use conclave_raft::{BarrierError, Leadership, OpenError, PeerCall, PeerError, Pr
 use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 
-use crate::harness::{Cluster, GROUP, PATIENCE, UNACCEPTABLE, propose};
+use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, propose};
 
 const VOTE: u32 = 2;
 
@@ -171,7 +171,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
         assert!(!matches!(now, Leadership::Leader { .. }), "it was elected");
         *now == Leadership::Stopped
     });
-    tokio::time::timeout(PATIENCE, stopped).await.expect("it stops").expect("it says so before it ends");
+    tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("it says so before it ends");
     assert_silent(&cluster, follower).await;
     cluster.propose("the others go on").await;
 }

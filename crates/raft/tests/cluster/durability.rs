@@ -9,7 +9,7 @@ use conclave_storage::{Engine, EngineError, MemoryEngine};
 use conclave_testkit::faulty_engine::{DiskFaults, FaultyEngine};
 use tokio::task::JoinHandle;
 
-use crate::harness::{Cluster, GROUP, PATIENCE, propose};
+use crate::harness::{Cluster, GROUP, TIMEOUT, propose};
 
 /// Proposes sequentially at one replica until a proposal fails. Returns the acknowledged entries.
 fn keep_proposing(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
@@ -95,8 +95,8 @@ async fn quickly_restarted_leader_serves_no_stale_reads() {
 
 /// Starts a single-replica group on `engine`. Also returns the syncer task, which yields its final step.
 async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>) {
-    struct Nobody;
-    impl conclave_raft::PeerTransport for Nobody {
+    struct NoPeers;
+    impl conclave_raft::PeerTransport for NoPeers {
         fn call(
             &self,
             target: conclave_raft::PeerAddress,
@@ -107,7 +107,7 @@ async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>
             Box::pin(async move { Err(conclave_raft::PeerError::Unreachable(target.address)) })
         }
     }
-    let (node, mut writer, mut syncer) = RaftNode::new(RaftOptions::for_tests(), engine, Arc::new(Nobody));
+    let (node, mut writer, mut syncer) = RaftNode::new(RaftOptions::for_tests(), engine, Arc::new(NoPeers));
     tokio::spawn(async move { while let Step::Done = writer.step().await {} });
     let syncing = tokio::spawn(async move {
         loop {
@@ -122,7 +122,7 @@ async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>
     group.initialize([(conclave_types::ReplicaId(1), crate::harness::peer(1))].into()).await.expect("a new group");
     let mut leadership = group.leadership();
     let leads = leadership.wait_for(|now| matches!(now, conclave_raft::Leadership::Leader { .. }));
-    tokio::time::timeout(PATIENCE, leads).await.expect("alone").expect("running");
+    tokio::time::timeout(TIMEOUT, leads).await.expect("alone").expect("running");
     (group, syncing)
 }
 
@@ -135,7 +135,7 @@ async fn a_failed_sync_is_fatal_and_acknowledges_nothing() {
 
     faults.fail_syncs();
     let mut waiting = tokio::spawn(async move { propose(&group, "lost").await });
-    let (end, mut syncer) = tokio::time::timeout(PATIENCE, syncing).await.expect("it ends").expect("no panic");
+    let (end, mut syncer) = tokio::time::timeout(TIMEOUT, syncing).await.expect("it ends").expect("no panic");
     assert!(matches!(end, Step::Fatal(EngineError::Io(_))), "{end:?}");
     faults.restore_syncs();
     assert!(matches!(syncer.step().await, Step::Fatal(_)), "no sync is tried again");

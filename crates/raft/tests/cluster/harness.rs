@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 pub const GROUP: GroupId = GroupId(3);
 
 /// Timeout for test waits, longer than any successful operation takes.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Keeps each payload under its index, and replies with the index.
 pub struct Ledger {
@@ -66,12 +66,12 @@ fn ledger_key(group: GroupId, index: u64) -> Vec<u8> {
 type Listener = (Arc<dyn PeerHandler>, tokio::runtime::Handle);
 
 /// Intercepts a call in transit. Returns the call to deliver, or `None` to drop it.
-pub type Meddle = Box<dyn FnMut(PeerCall) -> Option<PeerCall> + Send>;
+pub type Interceptor = Box<dyn FnMut(PeerCall) -> Option<PeerCall> + Send>;
 
 /// Carries calls between hosts in memory.
 #[derive(Default)]
 pub struct Network {
-    meddle: Mutex<Option<Meddle>>,
+    intercept: Mutex<Option<Interceptor>>,
     handlers: Mutex<HashMap<String, Listener>>,
     silenced: Mutex<HashSet<String>>,
     calls: Mutex<HashMap<u32, u64>>,
@@ -88,13 +88,13 @@ impl Network {
     }
 
     /// Sets or clears the interceptor that every call passes through.
-    pub fn meddle(&self, meddle: Option<Meddle>) {
-        *self.meddle.lock() = meddle;
+    pub fn intercept(&self, intercept: Option<Interceptor>) {
+        *self.intercept.lock() = intercept;
     }
 
-    fn meddled(&self, call: PeerCall) -> Option<PeerCall> {
-        match &mut *self.meddle.lock() {
-            Some(meddle) => meddle(call),
+    fn intercepted(&self, call: PeerCall) -> Option<PeerCall> {
+        match &mut *self.intercept.lock() {
+            Some(intercept) => intercept(call),
             None => Some(call),
         }
     }
@@ -124,7 +124,7 @@ impl PeerTransport for Wire {
         let network = self.network.clone();
         let from = self.from.clone();
         *network.calls.lock().entry(call.kind).or_default() += 1;
-        let call = network.meddled(call);
+        let call = network.intercepted(call);
         Box::pin(async move {
             let call = call.filter(|_| !network.is_silenced(&from, &target.address));
             let Some(call) = call else {
@@ -234,7 +234,7 @@ impl Cluster {
         self.network.handlers.lock().remove(&address(replica));
         let mut host = self.hosts.remove(&replica).expect("a running host");
         let runtime = host.runtime.take().expect("a running host");
-        let ended = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(PATIENCE));
+        let ended = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(TIMEOUT));
         ended.await.expect("no panic");
         host.engine.clone()
     }
@@ -267,7 +267,7 @@ impl Cluster {
                     return (*replica, term);
                 }
             }
-            assert!(begun.elapsed() < PATIENCE, "nobody leads: {:?}", self.statuses());
+            assert!(begun.elapsed() < TIMEOUT, "nobody leads: {:?}", self.statuses());
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -283,7 +283,7 @@ impl Cluster {
             let (leader, _) = self.leader().await;
             match propose(&self.group(leader), payload).await {
                 Ok(index) => return index,
-                Err(error) => assert!(begun.elapsed() < PATIENCE, "{error}: {:?}", self.statuses()),
+                Err(error) => assert!(begun.elapsed() < TIMEOUT, "{error}: {:?}", self.statuses()),
             }
         }
     }
@@ -311,7 +311,7 @@ impl Cluster {
     pub async fn until(&self, what: &str, condition: impl Fn() -> bool) {
         let begun = Instant::now();
         while !condition() {
-            assert!(begun.elapsed() < PATIENCE, "never came: {what}: {:?}", self.statuses());
+            assert!(begun.elapsed() < TIMEOUT, "never came: {what}: {:?}", self.statuses());
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -324,6 +324,6 @@ impl Cluster {
 /// Proposes once; returns the index at which it was applied.
 pub async fn propose(group: &Group, payload: &str) -> Result<u64, ProposeError> {
     let proposed = group.propose(Bytes::copy_from_slice(payload.as_bytes()), None);
-    let reply = timeout(PATIENCE, proposed).await.expect("an answer");
+    let reply = timeout(TIMEOUT, proposed).await.expect("an answer");
     reply.map(|reply| *reply.downcast::<u64>().expect("the ledger replies with an index"))
 }

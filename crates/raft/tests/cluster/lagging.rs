@@ -145,7 +145,7 @@ async fn followers_of_several_groups_catch_up_together() {
 fn lose_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
     let parts = Arc::new(AtomicU64::new(0));
     let seen = parts.clone();
-    cluster.network.meddle(Some(Box::new(move |call| {
+    cluster.network.intercept(Some(Box::new(move |call| {
         let lost = call.kind == SNAPSHOT_PART && seen.fetch_add(1, Ordering::SeqCst) >= passing;
         (!lost).then_some(call)
     })));
@@ -159,7 +159,7 @@ async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
     cluster.open(away, engine).await;
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let engine = cluster.cut_power(away).await;
-    cluster.network.meddle(None);
+    cluster.network.intercept(None);
     cluster.open(away, engine).await;
     assert_catches_up(&cluster, away).await;
 }
@@ -172,18 +172,18 @@ async fn follower_catches_up_after_the_leader_dies_during_a_snapshot() {
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let (leader, _) = cluster.leader().await;
     let engine = cluster.kill(leader).await;
-    cluster.network.meddle(None);
+    cluster.network.intercept(None);
     assert_catches_up(&cluster, away).await;
     cluster.open(leader, engine).await;
     assert_catches_up(&cluster, away).await;
 }
 
 /// Flips a bit in a snapshot part, and optionally recomputes the part's checksum to match.
-fn damaged(call: PeerCall, mends_part: bool) -> PeerCall {
+fn damaged(call: PeerCall, fixes_checksum: bool) -> PeerCall {
     let mut part = proto::RaftSnapshotPart::decode(call.body).expect("a part");
     let mut pairs = part.pairs.to_vec();
     *pairs.last_mut().expect("a part with pairs") ^= 1;
-    if mends_part {
+    if fixes_checksum {
         part.checksum = crc32c::crc32c(&pairs);
     }
     part.pairs = pairs.into();
@@ -192,17 +192,17 @@ fn damaged(call: PeerCall, mends_part: bool) -> PeerCall {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_snapshot_is_refused_and_sent_anew() {
-    for mends_part in [false, true] {
+    for fixes_checksum in [false, true] {
         let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
         let parts = Arc::new(AtomicU64::new(0));
         let seen = parts.clone();
-        cluster.network.meddle(Some(Box::new(move |call| {
+        cluster.network.intercept(Some(Box::new(move |call| {
             if call.kind != SNAPSHOT_PART {
                 return Some(call);
             }
             // Only the first transfer is damaged, in its fourth part.
             let damages = seen.fetch_add(1, Ordering::SeqCst) == 3;
-            Some(if damages { damaged(call, mends_part) } else { call })
+            Some(if damages { damaged(call, fixes_checksum) } else { call })
         })));
         cluster.open(away, engine).await;
         assert_catches_up(&cluster, away).await;

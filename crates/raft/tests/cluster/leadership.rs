@@ -6,7 +6,7 @@ use conclave_raft::{BarrierError, InitializeError, Leadership, ProposeError, Raf
 use conclave_types::ReplicaId;
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, PATIENCE, peer, propose};
+use crate::harness::{Cluster, TIMEOUT, peer, propose};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_is_initialized_once() {
@@ -116,7 +116,7 @@ async fn a_replica_that_is_shut_down_can_be_opened_again() {
     let mut leadership = group.leadership();
     group.shutdown().await;
     let stopped = leadership.wait_for(|leadership| *leadership == Leadership::Stopped);
-    tokio::time::timeout(PATIENCE, stopped).await.expect("it stops").expect("told before it ends");
+    tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("told before it ends");
     let refused = propose(&cluster.group(leader), "late").await;
     assert_eq!(refused, Err(ProposeError::Stopped));
     let engine = cluster.kill(leader).await;

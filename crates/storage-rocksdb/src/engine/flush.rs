@@ -40,7 +40,7 @@ pub(super) fn flush_all(db: &DB, options: &FlushOptions) -> Result<(), rocksdb::
 
 impl RocksEngine {
     /// Starts a new WAL segment and a flush, if the current segment is long enough and earlier flushes have finished.
-    pub(super) fn end_long_segment(&self) -> Result<(), EngineError> {
+    pub(super) fn rotate_segment_if_due(&self) -> Result<(), EngineError> {
         let Some(mut begun) = self.segment_begun.try_lock() else { return Ok(()) };
         let is_complete = self.options.is_segment_complete(self.wal.segment_bytes(), begun.elapsed());
         if is_complete && self.is_flushed()? && self.wal.next_segment() {

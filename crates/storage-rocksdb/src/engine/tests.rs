@@ -77,7 +77,7 @@ fn wal_replay_does_not_restore_old_keys_of_a_replaced_range() {
 fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions {
-        lap_bytes: 64 << 10,
+        segment_size_bytes: 64 << 10,
         min_segment_age: Duration::ZERO,
         background_bytes_per_second: Some(64 << 10),
         slowdown_bytes: 6 << 20,
@@ -87,10 +87,10 @@ fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
     assert_eq!(engine.pressure(), 0.0);
     let begun = std::time::Instant::now();
-    let mut noise = noise();
+    let mut random_bytes = random_bytes();
     for key in 0..1_000u64 {
         let mut batch = WriteBatch::new();
-        batch.put(Family::State, key.to_be_bytes(), noise.by_ref().take(16 << 10).collect::<Vec<_>>());
+        batch.put(Family::State, key.to_be_bytes(), random_bytes.by_ref().take(16 << 10).collect::<Vec<_>>());
         engine.write(batch).unwrap();
         if key % 10 == 0 {
             engine.sync().unwrap();
@@ -110,12 +110,13 @@ fn reclaim_frees_the_space_of_deleted_keys_and_keeps_the_rest() {
     const KEYS: u64 = 4_000;
     const VALUE_BYTES: usize = 4 << 10;
     let folder = tempfile::tempdir().unwrap();
-    let options = RocksOptions { lap_bytes: 2 << 20, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
+    let options =
+        RocksOptions { segment_size_bytes: 2 << 20, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
-    let mut noise = noise();
+    let mut random_bytes = random_bytes();
     for key in 0..KEYS {
         let mut batch = WriteBatch::new();
-        batch.put(Family::State, key.to_be_bytes(), noise.by_ref().take(VALUE_BYTES).collect::<Vec<_>>());
+        batch.put(Family::State, key.to_be_bytes(), random_bytes.by_ref().take(VALUE_BYTES).collect::<Vec<_>>());
         engine.write(batch).unwrap();
     }
     for key in 0..KEYS / 10 * 9 {
@@ -160,18 +161,18 @@ fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
 }
 
 /// Returns an endless sequence of incompressible bytes.
-fn noise() -> impl Iterator<Item = u8> {
-    let mut noise = 1u64;
+fn random_bytes() -> impl Iterator<Item = u8> {
+    let mut random_bytes = 1u64;
     std::iter::repeat_with(move || {
-        noise = noise.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
-        (noise >> 56) as u8
+        random_bytes = random_bytes.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
+        (random_bytes >> 56) as u8
     })
 }
 
 /// Returns the length that the first segment reaches when small writes are synced one by one.
-fn first_segment_bytes(lap_bytes: u64, min_segment_age: Duration) -> u64 {
+fn first_segment_bytes(segment_size_bytes: u64, min_segment_age: Duration) -> u64 {
     let folder = tempfile::tempdir().unwrap();
-    let options = RocksOptions { lap_bytes, min_segment_age, ..RocksOptions::default() };
+    let options = RocksOptions { segment_size_bytes, min_segment_age, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
     for key in 0..1_000u32 {
         let mut batch = WriteBatch::new();

@@ -34,7 +34,7 @@ impl<'a> Records<'a> {
     }
 
     /// True if a later valid record shows that the first invalid record had been synced.
-    pub fn has_synced_behind(&self) -> bool {
+    pub fn next_record_was_synced(&self) -> bool {
         let missing = self.end + 1;
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };

@@ -4,13 +4,13 @@ use super::header::HEADER_BYTES;
 use super::*;
 
 fn begin(folder: &Path) -> Wal {
-    Found::read(folder).unwrap().begin(0).unwrap()
+    WalFiles::read(folder).unwrap().begin(0).unwrap()
 }
 
 fn add(wal: &Wal, batch: &[u8]) {
-    let mut tail = wal.turn();
+    let mut tail = wal.lock_tail();
     wal.add(&mut tail, batch);
-    wal.end_turn(tail).unwrap();
+    wal.unlock_tail(tail).unwrap();
 }
 
 /// Returns a small batch. Many batches have the same length, as on a real host.
@@ -21,9 +21,9 @@ fn batch(number: u64) -> Vec<u8> {
 }
 
 /// Replays the batches after record `flushed`, zeroing the eight bytes that the WAL overwrites in each.
-fn replayed_behind(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
+fn replayed_after(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
-    let end = Found::read(folder)?.replay(flushed, |number, batch| {
+    let end = WalFiles::read(folder)?.replay(flushed, |number, batch| {
         assert_eq!(number, flushed.max(number - 1) + 1);
         let mut batch = batch.to_vec();
         batch[..8].fill(0);
@@ -35,7 +35,7 @@ fn replayed_behind(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineEr
 }
 
 fn replayed(folder: &Path) -> Result<Vec<Vec<u8>>, EngineError> {
-    replayed_behind(folder, 0)
+    replayed_after(folder, 0)
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn replay_returns_the_records_of_the_last_two_segments_in_order() {
         let first = segment.saturating_sub(1) * 10;
         let expected: Vec<_> = (first + 1..=segment * 10 + 10).map(batch).collect();
         assert_eq!(replayed(folder.path()).unwrap(), expected, "segment {segment}");
-        assert_eq!(replayed_behind(folder.path(), first + 5).unwrap(), expected[5..], "segment {segment}");
+        assert_eq!(replayed_after(folder.path(), first + 5).unwrap(), expected[5..], "segment {segment}");
         assert!(wal.next_segment());
     }
     assert_eq!(wal.sync().unwrap(), 70);
@@ -67,7 +67,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
     add(&wal, &batch(6));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), (1..=6).map(batch).collect::<Vec<_>>());
-    assert_eq!(replayed_behind(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
+    assert_eq!(replayed_after(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn empty_or_unsynced_segment_is_not_rotated() {
     assert!(!wal.next_segment());
     let large = vec![0; MAX_WAITING_BYTES + 1];
     add(&wal, &large);
-    assert!(wal.turn().waiting.is_empty(), "much that waits is written without a sync");
+    assert!(wal.lock_tail().waiting.is_empty(), "much that waits is written without a sync");
     assert!(!wal.next_segment());
     wal.sync().unwrap();
     assert!(wal.next_segment());
@@ -92,7 +92,7 @@ fn closed_wal_replays_no_records() {
     assert_eq!(wal.sync().unwrap(), 3);
     wal.close().unwrap();
     assert!(replayed(folder.path()).unwrap().is_empty());
-    assert_eq!(Found::read(folder.path()).unwrap().replay(0, |_, _| Ok(())).unwrap(), 3);
+    assert_eq!(WalFiles::read(folder.path()).unwrap().replay(0, |_, _| Ok(())).unwrap(), 3);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn wal_continues_after_a_crash_without_its_unsynced_records() {
     let folder = tempfile::tempdir().unwrap();
     let mut written = 0;
     for crash in 0..9u64 {
-        let found = Found::read(folder.path()).unwrap();
+        let found = WalFiles::read(folder.path()).unwrap();
         let records = found.replay(0, |_, _| Ok(())).unwrap();
         assert_eq!(records, written, "crash {crash}");
         let wal = found.begin(records).unwrap();
@@ -130,7 +130,7 @@ fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     content[..HEADER_BYTES].fill(0);
     std::fs::write(&undone, content).unwrap();
 
-    let found = Found::read(folder.path()).unwrap();
+    let found = WalFiles::read(folder.path()).unwrap();
     assert_eq!(found.replay(0, |_, _| Ok(())).unwrap(), 1);
     let wal = found.begin(1).unwrap();
     // Same length as the lost record, so that the other lost records would line up after it.
@@ -195,7 +195,7 @@ fn wal_of_a_newer_format_is_refused_but_not_reported_as_damaged() {
     let checksum = crc32c::crc32c(&content[..HEADER_BYTES - 4]);
     content[HEADER_BYTES - 4..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
     std::fs::write(&path, content).unwrap();
-    assert!(matches!(Found::read(folder.path()), Err(EngineError::Open(_))));
+    assert!(matches!(WalFiles::read(folder.path()), Err(EngineError::Open(_))));
 }
 
 /// An in-process test cannot drop the operating system's cache, so it counts the syncs instead.
@@ -208,7 +208,7 @@ fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
         SYNCS.fetch_add(1, Ordering::Relaxed);
         file.sync_data()
     };
-    let wal = Found::read(folder.path()).unwrap().begin_with(0, counted).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, counted).unwrap();
     assert_eq!(syncs(), 1);
     for round in 0..3 {
         add(&wal, &batch(round));
@@ -232,7 +232,7 @@ fn a_record_is_added_while_the_disk_syncs() {
         drop(TURN.lock());
         Ok(())
     };
-    let wal = Found::read(folder.path()).unwrap().begin_with(0, slow).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, slow).unwrap();
     add(&wal, &batch(1));
     let disk = TURN.lock();
     std::thread::scope(|scope| {
@@ -256,7 +256,7 @@ fn after_a_sync_that_failed_nothing_is_synced_any_more() {
         1 => Err(io::Error::other("the disk is gone")),
         _ => Ok(()),
     };
-    let wal = Found::read(folder.path()).unwrap().begin_with(0, once).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, once).unwrap();
     add(&wal, &batch(1));
     for _ in 0..2 {
         assert!(matches!(wal.sync(), Err(EngineError::Io(_))));
