@@ -59,7 +59,7 @@ impl Kit {
 
 /// Colour scheme and size of a window.
 #[derive(Debug, Clone, Copy)]
-pub struct Look {
+pub struct WindowOptions {
     pub dark: bool,
     pub width: u32,
     pub height: u32,
@@ -71,7 +71,7 @@ pub struct Window(u64);
 
 /// Contents of the page in one window.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Seen {
+pub struct PageState {
     pub address: String,
     pub title: String,
     /// Combined state of the page's two connections: `idle`, `connecting`, `live` or `refused`.
@@ -96,7 +96,7 @@ pub struct Seen {
 
 /// Hosts contacted and console output, collected over all windows of a browser.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Heard {
+pub struct BrowserActivity {
     pub hosts: Vec<String>,
     /// Errors and warnings in the windows' consoles.
     pub complaints: Vec<String>,
@@ -117,19 +117,24 @@ impl Browser {
         self.ask(json!({"do": "serve", "folder": folder})).await
     }
 
-    pub async fn open(&mut self, url: &str, look: Look) -> Result<Window> {
-        let Look { dark, width, height } = look;
+    pub async fn open(&mut self, url: &str, look: WindowOptions) -> Result<Window> {
+        let WindowOptions { dark, width, height } = look;
         let open = json!({"do": "open", "url": url, "dark": dark, "width": width, "height": height});
         Ok(Window(self.ask(open).await?))
     }
 
-    pub async fn read(&mut self, window: Window) -> Result<Seen> {
+    pub async fn read(&mut self, window: Window) -> Result<PageState> {
         self.ask(json!({"do": "read", "window": window.0})).await
     }
 
     /// Waits until the window's contents satisfy the predicate.
-    pub async fn until(&mut self, window: Window, what: &str, is_so: impl Fn(&Seen) -> bool) -> Result<Seen> {
-        self.until_answer(json!({"do": "read", "window": window.0}), what, is_so).await
+    pub async fn until(
+        &mut self,
+        window: Window,
+        what: &str,
+        predicate: impl Fn(&PageState) -> bool,
+    ) -> Result<PageState> {
+        self.until_answer(json!({"do": "read", "window": window.0}), what, predicate).await
     }
 
     /// Waits until the texts of the elements matching a CSS selector satisfy the predicate. Returns the texts.
@@ -137,10 +142,10 @@ impl Browser {
         &mut self,
         window: Window,
         selector: &str,
-        is_so: impl Fn(&[String]) -> bool,
+        predicate: impl Fn(&[String]) -> bool,
     ) -> Result<Vec<String>> {
         let texts = json!({"do": "texts", "window": window.0, "selector": selector});
-        self.until_answer(texts, "the texts", |texts: &Vec<String>| is_so(texts)).await
+        self.until_answer(texts, "the texts", |texts: &Vec<String>| predicate(texts)).await
     }
 
     /// Types at the end of the document.
@@ -183,12 +188,12 @@ impl Browser {
         self.ask(json!({"do": "picture", "path": path})).await
     }
 
-    pub async fn heard(&mut self) -> Result<Heard> {
+    pub async fn heard(&mut self) -> Result<BrowserActivity> {
         self.ask(json!({"do": "heard"})).await
     }
 
     /// Repeats a command until its response satisfies the predicate.
-    async fn until_answer<T>(&mut self, command: Value, what: &str, is_so: impl Fn(&T) -> bool) -> Result<T>
+    async fn until_answer<T>(&mut self, command: Value, what: &str, predicate: impl Fn(&T) -> bool) -> Result<T>
     where
         T: DeserializeOwned + Debug,
     {
@@ -196,7 +201,7 @@ impl Browser {
         let waiting = async {
             loop {
                 let answer: T = self.ask(command.clone()).await?;
-                if is_so(&answer) {
+                if predicate(&answer) {
                     return Ok(answer);
                 }
                 last = Some(answer);

@@ -38,7 +38,7 @@ pub struct Gateway {
 
 /// Launch settings of one node: addresses, binary, data folder and environment.
 #[derive(Debug, Clone, Default)]
-pub struct Place {
+pub struct NodeConfig {
     /// Address at which other nodes reach this node.
     pub address: String,
     /// Listen address, if it differs from `address`.
@@ -61,35 +61,35 @@ impl Cluster {
     /// Like [`Cluster::start`], but sets the given environment variables for every process.
     pub async fn start_with(hosts: usize, shards: u16, environment: &[(&str, &str)]) -> Result<Cluster> {
         let environment = environment.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-        Cluster::start_alike(hosts, shards, Place { environment, ..Place::default() })
+        Cluster::start_alike(hosts, shards, NodeConfig { environment, ..NodeConfig::default() })
     }
 
     /// Like [`Cluster::start`], but the hosts and the gateway run `binary` instead of the production binary.
     pub fn start_built(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
-        Cluster::start_alike(hosts, shards, Place { binary: Some(binary), ..Place::default() })
+        Cluster::start_alike(hosts, shards, NodeConfig { binary: Some(binary), ..NodeConfig::default() })
     }
 
     /// Starts every node with the binary and the environment of `common`.
-    fn start_alike(hosts: usize, shards: u16, common: Place) -> Result<Cluster> {
+    fn start_alike(hosts: usize, shards: u16, common: NodeConfig) -> Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let host = |index: usize| {
             let data = folder.path().join(format!("host-{index}"));
-            Ok(Place { address: free_address()?, data, ..common.clone() })
+            Ok(NodeConfig { address: free_address()?, data, ..common.clone() })
         };
-        let hosts = (0..hosts).map(host).collect::<Result<Vec<Place>>>()?;
+        let hosts = (0..hosts).map(host).collect::<Result<Vec<NodeConfig>>>()?;
         // Serve the web page, as `conclave dev` does.
         let page = ("CONCLAVE_GATEWAY_PAGE".to_owned(), "true".to_owned());
-        let mut gateway = Place { address: free_address()?, ..common };
+        let mut gateway = NodeConfig { address: free_address()?, ..common };
         gateway.environment.push(page);
         Cluster::start_at(folder, hosts, gateway, shards)
     }
 
     /// Starts hosts and a gateway with the given settings. `folder` holds their logs and lives as long as the cluster.
-    pub fn start_at(folder: TempDir, hosts: Vec<Place>, gateway: Place, shards: u16) -> Result<Cluster> {
+    pub fn start_at(folder: TempDir, hosts: Vec<NodeConfig>, gateway: NodeConfig, shards: u16) -> Result<Cluster> {
         let binary = binary()?;
         let host_addresses: Vec<String> = hosts.iter().map(|place| place.address.clone()).collect();
         let everyone = host_addresses.join(",");
-        let process = |name: String, place: Place, role: &str, flags: &[(&str, String)]| {
+        let process = |name: String, place: NodeConfig, role: &str, flags: &[(&str, String)]| {
             let mut command = place.inside;
             let binary = place.binary.as_ref().unwrap_or(&binary);
             command.extend([binary.display().to_string(), role.to_owned()]);
@@ -104,7 +104,7 @@ impl Cluster {
         };
         let gateway_address = gateway.address.clone();
         let gateway = process("gateway".to_owned(), gateway, "gateway", &[("--hosts", everyone.clone())]);
-        let host = |(index, place): (usize, Place)| {
+        let host = |(index, place): (usize, NodeConfig)| {
             let data = ("--data", place.data.display().to_string());
             let founding = [data, ("--initial-hosts", everyone.clone()), ("--shards", shards.to_string())];
             process(format!("host-{index}"), place, "host", &founding)

@@ -18,7 +18,7 @@ const WITHIN: Duration = Duration::from_secs(180);
 /// Number of lines of each log that a failed test prints.
 const LAST_LINES: usize = 30;
 /// Timeout for all replicas to catch up. Even an empty replica needs only seconds.
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
+const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to make a host the leader. Each has about an even chance, and usually one is enough.
 const LEAD_ATTEMPTS: usize = 12;
 
@@ -64,12 +64,12 @@ pub fn on_site(
 
 impl Site {
     /// Disables the planted bug on this host from its next start on.
-    pub fn make_sound(&mut self, host: usize) {
+    pub fn disable_planted_bug(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, Some(""));
     }
 
     /// Enables the requested planted bug, if any, on this host from its next start on.
-    pub fn make_buggy(&mut self, host: usize) {
+    pub fn enable_planted_bug(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, None);
     }
 
@@ -117,7 +117,7 @@ impl Site {
     /// All hosts must be running. Waits first until all replicas have caught up.
     pub async fn make_leader(&mut self, host: usize, room: &str) -> Result<()> {
         for _ in 0..LEAD_ATTEMPTS {
-            self.become_whole(WHOLE_WITHIN).await?;
+            self.wait_until_replicated(REPLICATED_WITHIN).await?;
             let leader = self.cluster().leader_of(room).await?;
             if leader == host {
                 return Ok(());

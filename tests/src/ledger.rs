@@ -35,7 +35,7 @@ const READ_WITHIN: Duration = Duration::from_secs(5);
 
 pub struct Ledger {
     client: Client,
-    books: Vec<Shelf>,
+    books: Vec<SharedBook>,
     /// For each room, the number of the last write submitted when [`Ledger::flow`] was last called.
     marks: Vec<u64>,
     stop: watch::Sender<bool>,
@@ -43,7 +43,7 @@ pub struct Ledger {
 }
 
 /// One room's record of writes, shared by its writer and reader tasks.
-type Shelf = Arc<Mutex<Book>>;
+type SharedBook = Arc<Mutex<Book>>;
 
 impl Ledger {
     /// Creates the rooms and begins to write in them.
@@ -63,7 +63,7 @@ impl Ledger {
 
     /// Returns the room names without the `rooms/` prefix.
     pub fn rooms(&self) -> Vec<String> {
-        let name = |book: &Shelf| lock(book).room().trim_start_matches("rooms/").to_owned();
+        let name = |book: &SharedBook| lock(book).room().trim_start_matches("rooms/").to_owned();
         self.books.iter().map(name).collect()
     }
 
@@ -72,7 +72,7 @@ impl Ledger {
         let began = Instant::now();
         self.marks = self.books.iter().map(|book| lock(book).asked()).collect();
         loop {
-            let flows = |(book, mark): (&Shelf, &u64)| lock(book).acknowledged() > *mark;
+            let flows = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged() > *mark;
             if self.books.iter().zip(&self.marks).all(flows) {
                 return Ok(began.elapsed());
             }
@@ -91,7 +91,7 @@ impl Ledger {
 
     /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`] began.
     pub fn acknowledged_since_flow(&self) -> u64 {
-        let since = |(book, mark): (&Shelf, &u64)| lock(book).acknowledged().saturating_sub(*mark);
+        let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
     }
 
@@ -146,7 +146,7 @@ async fn create(client: &Client, room: &str) -> Result<()> {
 }
 
 /// Polls a room's revision, which must never be below a revision acknowledged before the read began.
-async fn read(client: Client, book: Shelf, mut stop: watch::Receiver<bool>) -> Result<()> {
+async fn read(client: Client, book: SharedBook, mut stop: watch::Receiver<bool>) -> Result<()> {
     let name = lock(&book).room().to_owned();
     let mut turns = tokio::time::interval(READ_EVERY);
     loop {

@@ -67,13 +67,13 @@ impl Kit {
     }
 
     /// Starts an editor on the newest release of its provider; it connects by itself.
-    pub fn open(&self, opening: Opening<'_>) -> Result<Editor> {
+    pub fn open(&self, opening: EditorOptions<'_>) -> Result<Editor> {
         self.open_release(opening.protocol.newest(), opening, &[])
     }
 
     /// Starts an editor on a given provider release, with extra command-line options.
-    pub fn open_release(&self, release: Release, opening: Opening<'_>, options: &[&str]) -> Result<Editor> {
-        let Opening { protocol, gateway, room, document, token, create } = opening;
+    pub fn open_release(&self, release: Release, opening: EditorOptions<'_>, options: &[&str]) -> Result<Editor> {
+        let EditorOptions { protocol, gateway, room, document, token, create } = opening;
         let url = format!("{}/{}/{room}", gateway.replacen("http", "ws", 1), protocol.edge());
         let mut command = match protocol {
             Protocol::Pycrdt => {
@@ -114,7 +114,7 @@ pub fn has_node() -> Result<()> {
 
 /// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
 /// counts.
-pub fn say_skipped(test: &str, reason: &anyhow::Error) {
+pub fn report_skipped(test: &str, reason: &anyhow::Error) {
     // Ignore write errors: a closed terminal must not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason:#}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason:#}");
@@ -185,7 +185,7 @@ impl Protocol {
 
 /// Connection parameters of an editor: protocol, gateway, document and token.
 #[derive(Debug, Clone, Copy)]
-pub struct Opening<'a> {
+pub struct EditorOptions<'a> {
     pub protocol: Protocol,
     /// `http://{host}:{port}`.
     pub gateway: &'a str,
@@ -199,7 +199,7 @@ pub struct Opening<'a> {
 
 /// Status of an editor, without the potentially large text.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Look {
+pub struct EditorStatus {
     /// Length of the text, in the units that Yjs counts.
     pub length: usize,
     pub synced: bool,
@@ -209,7 +209,7 @@ pub struct Look {
     pub connects: u64,
 }
 
-impl Look {
+impl EditorStatus {
     /// Returns true if the editor is synced and, where its protocol reports that, has no unacknowledged changes.
     pub fn is_settled(&self) -> bool {
         self.synced && self.unsynced.unwrap_or(0) == 0
@@ -221,7 +221,7 @@ impl Look {
 #[serde(rename_all = "camelCase")]
 pub struct State {
     #[serde(flatten)]
-    pub look: Look,
+    pub look: EditorStatus,
     pub client: u64,
     pub text: String,
     /// State vector, in base64.
@@ -236,7 +236,7 @@ impl State {
     }
 
     /// Returns the awareness state of another client.
-    pub fn shown_by(&self, client: u64) -> Option<&Value> {
+    pub fn awareness_of(&self, client: u64) -> Option<&Value> {
         self.awareness.get(&client.to_string())
     }
 }
@@ -341,7 +341,7 @@ impl Editor {
     }
 
     /// Returns the editor's status without its text.
-    pub async fn look(&mut self) -> Result<Look> {
+    pub async fn look(&mut self) -> Result<EditorStatus> {
         Ok(serde_json::from_value(self.ask(json!({"do": "look"})).await?)?)
     }
 
@@ -354,16 +354,20 @@ impl Editor {
     }
 
     /// Waits until the editor's state satisfies the predicate.
-    pub async fn until(&mut self, what: &str, is_so: impl Fn(&State) -> bool) -> Result<State> {
-        self.until_answer("read", what, is_so).await
+    pub async fn until(&mut self, what: &str, predicate: impl Fn(&State) -> bool) -> Result<State> {
+        self.until_answer("read", what, predicate).await
     }
 
     /// Waits until the editor's status satisfies the predicate, without fetching the text.
-    pub async fn until_looks(&mut self, what: &str, is_so: impl Fn(&Look) -> bool) -> Result<Look> {
-        self.until_answer("look", what, is_so).await
+    pub async fn until_status(
+        &mut self,
+        what: &str,
+        predicate: impl Fn(&EditorStatus) -> bool,
+    ) -> Result<EditorStatus> {
+        self.until_answer("look", what, predicate).await
     }
 
-    async fn until_answer<T>(&mut self, command: &str, what: &str, is_so: impl Fn(&T) -> bool) -> Result<T>
+    async fn until_answer<T>(&mut self, command: &str, what: &str, predicate: impl Fn(&T) -> bool) -> Result<T>
     where
         T: DeserializeOwned,
     {
@@ -372,7 +376,7 @@ impl Editor {
             loop {
                 last = self.ask(json!({"do": command})).await?;
                 let answer = T::deserialize(&last)?;
-                if is_so(&answer) {
+                if predicate(&answer) {
                     return Ok::<_, anyhow::Error>(answer);
                 }
                 // The editor reports any change since the last query, so a change right after the response is not

@@ -23,8 +23,8 @@ use self::clock::Clock;
 use self::damage::{Damage, Kind, Part};
 use self::disk::{Disk, shut_down};
 use self::network::{EDGE, Network};
-use self::supervision::{Ending, Supervisor};
-use crate::cluster::{Cluster, Place, faults_binary, free_address};
+use self::supervision::{HostExit, Supervisor};
+use crate::cluster::{Cluster, NodeConfig, faults_binary, free_address};
 use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::POLL;
@@ -52,7 +52,7 @@ pub enum Clocks {
     /// All hosts use the machine's clock.
     Shared,
     /// One adjustable clock per host.
-    OfTheirOwn,
+    PerHost,
 }
 
 /// Configuration of a site: its size and its kinds of disks, network and clocks.
@@ -78,14 +78,14 @@ impl Layout {
     /// Returns a layout that supports every kind of fault.
     pub fn full(hosts: usize, shards: u16) -> Layout {
         let disks = Disks::Images { mib: IMAGE_MIB };
-        Layout { hosts, shards, disks, wires: Wires::Namespaces, clocks: Clocks::OfTheirOwn }
+        Layout { hosts, shards, disks, wires: Wires::Namespaces, clocks: Clocks::PerHost }
     }
 
     /// Returns the machine capabilities that this layout requires.
     pub fn needs(&self) -> Vec<Need> {
         let disks = matches!(self.disks, Disks::Images { .. }).then_some(Need::Images);
         let wires = matches!(self.wires, Wires::Namespaces).then_some(Need::Wires);
-        let clocks = matches!(self.clocks, Clocks::OfTheirOwn).then_some(Need::Clocks);
+        let clocks = matches!(self.clocks, Clocks::PerHost).then_some(Need::Clocks);
         [disks, wires, clocks].into_iter().flatten().collect()
     }
 }
@@ -122,12 +122,12 @@ impl Site {
         let binary = faults_binary()?;
         Site::start_on(layout, |_, mut place| {
             place.environment.extend(owned(environment));
-            Ok(Place { binary: Some(binary.clone()), ..place })
+            Ok(NodeConfig { binary: Some(binary.clone()), ..place })
         })
     }
 
     /// Like [`Site::start`], but `furnish` may change the launch settings of each host.
-    pub fn start_on(layout: Layout, furnish: impl Fn(usize, Place) -> Result<Place>) -> Result<Site> {
+    pub fn start_on(layout: Layout, furnish: impl Fn(usize, NodeConfig) -> Result<NodeConfig>) -> Result<Site> {
         let folder = tempfile::tempdir()?;
         let each = || (0..layout.hosts).map(|index| (index, format!("host-{index}")));
         let disks = match layout.disks {
@@ -142,7 +142,7 @@ impl Site {
         };
         let clocks = match layout.clocks {
             Clocks::Shared => Vec::new(),
-            Clocks::OfTheirOwn => each().map(|(_, name)| Clock::new(folder.path(), &name)).collect::<Result<_>>()?,
+            Clocks::PerHost => each().map(|(_, name)| Clock::new(folder.path(), &name)).collect::<Result<_>>()?,
         };
         let data = |(index, name): (usize, String)| match disks.get(index) {
             Some(disk) => disk.path().join("data"),
@@ -150,10 +150,14 @@ impl Site {
         };
         let data: Vec<PathBuf> = each().map(data).collect();
         let place = |(index, _)| furnish(index, place_of(index, &data[index], network.as_ref(), clocks.get(index))?);
-        let hosts = each().map(place).collect::<Result<Vec<Place>>>()?;
+        let hosts = each().map(place).collect::<Result<Vec<NodeConfig>>>()?;
         let edge = match network {
-            Some(_) => Place { address: format!("{EDGE}:7080"), environment: insecure("GATEWAY"), ..Place::default() },
-            None => Place { address: free_address()?, ..Place::default() },
+            Some(_) => NodeConfig {
+                address: format!("{EDGE}:7080"),
+                environment: insecure("GATEWAY"),
+                ..NodeConfig::default()
+            },
+            None => NodeConfig { address: free_address()?, ..NodeConfig::default() },
         };
         let cluster = Cluster::start_at(tempfile::tempdir()?, hosts, edge, layout.shards)?;
         let supervisor = Supervisor::new(layout.hosts);
@@ -184,17 +188,17 @@ impl Site {
     }
 
     /// Restarts hosts that have exited by themselves, as an orchestrator would. Returns the exits since the last call.
-    pub fn supervise(&mut self) -> Result<Vec<Ending>> {
+    pub fn supervise(&mut self) -> Result<Vec<HostExit>> {
         self.supervisor.look(&mut self.cluster)
     }
 
     /// Returns all host exits that were not caused by a signal from the test.
-    pub fn endings(&self) -> &[Ending] {
+    pub fn endings(&self) -> &[HostExit] {
         self.supervisor.endings()
     }
 
     /// Waits until every replica exists and has caught up, restarting hosts meanwhile. Returns the time that took.
-    pub async fn become_whole(&mut self, within: Duration) -> Result<Duration> {
+    pub async fn wait_until_replicated(&mut self, within: Duration) -> Result<Duration> {
         let began = Instant::now();
         loop {
             self.supervise()?;
@@ -222,7 +226,7 @@ impl Site {
     }
 
     /// Remounts a failed disk with the data that was synced. The host is killed if it is running, and is not restarted.
-    pub fn mend_disk(&mut self, host: usize) -> Result<()> {
+    pub fn repair_disk(&mut self, host: usize) -> Result<()> {
         self.kill_running(&[host])?;
         self.disk(host)?.mount_again()
     }
@@ -287,7 +291,7 @@ fn owned<'a>(environment: &'a [(&str, &str)]) -> impl Iterator<Item = (String, S
     environment.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
 }
 
-fn place_of(index: usize, data: &Path, network: Option<&Network>, clock: Option<&Clock>) -> Result<Place> {
+fn place_of(index: usize, data: &Path, network: Option<&Network>, clock: Option<&Clock>) -> Result<NodeConfig> {
     let (address, inside, mut environment) = match network {
         Some(network) => (network.address(index), network.inside(index), insecure("HOST")),
         None => (free_address()?, Vec::new(), Vec::new()),
@@ -295,7 +299,7 @@ fn place_of(index: usize, data: &Path, network: Option<&Network>, clock: Option<
     if let Some(clock) = clock {
         environment.extend(clock.environment()?);
     }
-    Ok(Place { address, data: data.to_owned(), inside, environment, ..Place::default() })
+    Ok(NodeConfig { address, data: data.to_owned(), inside, environment, ..NodeConfig::default() })
 }
 
 /// Returns the setting that a node requires to listen without TLS on an address other than loopback.

@@ -29,7 +29,7 @@ use conclave_workload::patience::eventually;
 use kind::Kind;
 use report::Summary;
 use schedule::Schedule;
-use stage::Stage;
+use stage::FaultInjector;
 
 /// Number of rooms under load. With four shards, most shards get a room.
 const ROOMS: usize = 4;
@@ -68,7 +68,7 @@ pub async fn run(options: Options) -> Result<()> {
     let clients = clients(&site).await?;
     let mut workload = Workload::start(clients, Load::new(ROOMS, options.seed)).await?;
     let kinds = Kind::possible(&options.layout);
-    let mut stage = Stage::new(site, workload.faults(), workload.recorder().rooms(), options.seed);
+    let mut stage = FaultInjector::new(site, workload.faults(), workload.recorder().rooms(), options.seed);
     let schedule = Schedule::new(options.seed, kinds, options.layout.hosts);
     let acted = act(&mut stage, schedule, &mut workload, options.lasts).await;
     stage.explain(acted)?;
@@ -96,7 +96,12 @@ fn demand(seconds: u64, layout: &Layout) -> Demand {
 }
 
 /// Injects faults until the time is over, then heals all of them.
-async fn act(stage: &mut Stage, mut schedule: Schedule, workload: &mut Workload, lasts: Duration) -> Result<()> {
+async fn act(
+    stage: &mut FaultInjector,
+    mut schedule: Schedule,
+    workload: &mut Workload,
+    lasts: Duration,
+) -> Result<()> {
     let end = Instant::now() + lasts;
     let mut next = Instant::now() + CALM;
     let mut looks = tokio::time::interval(LOOK);
@@ -107,7 +112,7 @@ async fn act(stage: &mut Stage, mut schedule: Schedule, workload: &mut Workload,
             continue;
         }
         let leaders = stage.leaders().await;
-        let is_whole = schedule.wants_it_whole() && stage.is_calm() && stage.is_whole().await;
+        let is_whole = schedule.needs_full_replication() && stage.is_calm() && stage.is_whole().await;
         if let Some(choice) = schedule.choose(&stage.situation(&leaders, is_whole)) {
             if choice.kind.fills_a_disk() {
                 // All shards of a host share its log, so any room will do.

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use conclave_tests::cluster::{CLUSTER_TOKEN, binary};
-use conclave_tests::node::say_skipped;
+use conclave_tests::node::report_skipped;
 use serde_json::{Value, json};
 
 /// Environment variable, set by `cargo xtask test`, that names the folder of the tools. Default: `helm/tools`.
@@ -55,7 +55,7 @@ fn kit(test: &str) -> Option<&'static Kit> {
     match KIT.get_or_init(|| Kit::find().map_err(|lack| format!("{lack:#}"))) {
         Ok(kit) => Some(kit),
         Err(lack) => {
-            say_skipped(test, &anyhow!("{lack}"));
+            report_skipped(test, &anyhow!("{lack}"));
             None
         }
     }

@@ -13,7 +13,7 @@ use conclave_client::{Client, Session};
 use conclave_proto::v1::{GetQueueRequest, NewItem, Queue, SendItemsRequest};
 use conclave_tests::alone::{with_cluster, with_own_network};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::node::say_skipped;
+use conclave_tests::node::report_skipped;
 use conclave_tests::promise;
 use conclave_tests::site::network::drop_packets;
 use conclave_workload::patience::eventually;
@@ -65,7 +65,7 @@ const JAVA: Program =
 
 /// The JSON line that a program prints when it finishes.
 #[derive(Debug, Deserialize)]
-struct Told {
+struct ProgramOutput {
     item: String,
     document: String,
     /// Numbers of the items whose send was acknowledged.
@@ -171,10 +171,10 @@ impl Program {
             serde_json::from_slice(&output.stdout).with_context(|| format!("its line cannot be read: {errors}"))
         };
         let (told, ()) = try_join(ending, losing).await?;
-        self.judge(&told, client).await
+        self.check_output(&told, client).await
     }
 
-    async fn judge(&self, told: &Told, client: &Client) -> Result<()> {
+    async fn check_output(&self, told: &ProgramOutput, client: &Client) -> Result<()> {
         let all: Vec<u64> = (0..ITEMS).collect();
         promise!(told.sent == all, "{} of {ITEMS} items were acknowledged", told.sent.len());
         let mut received = told.received.clone();
@@ -194,42 +194,42 @@ impl Program {
 }
 
 /// Runs one program through the loss of a host and the gateway. `name` is the name of the calling test.
-async fn play(name: &str, program: &'static Program) {
+async fn run_test(name: &str, program: &'static Program) {
     let folder = match program.folder() {
         Ok(folder) => folder,
-        Err(lack) => return say_skipped(name, &lack),
+        Err(lack) => return report_skipped(name, &lack),
     };
     with_cluster(|cluster| async move { program.run(&folder, &cluster).await }).await;
 }
 
 /// Runs one test in a network namespace of its own. `name` is that of the calling function.
-fn play_with_packet_loss(name: &str, program: &'static Program) {
+fn run_test_with_packet_loss(name: &str, program: &'static Program) {
     match program.folder() {
         Ok(folder) => {
             with_own_network(name, |cluster| async move { program.run_with_packet_loss(&folder, &cluster).await });
         }
-        Err(lack) => say_skipped(name, &lack),
+        Err(lack) => report_skipped(name, &lack),
     }
 }
 
 #[test]
 fn python_recovers_within_20_s_from_dropped_packets() {
-    play_with_packet_loss("python_recovers_within_20_s_from_dropped_packets", &PYTHON);
+    run_test_with_packet_loss("python_recovers_within_20_s_from_dropped_packets", &PYTHON);
 }
 
 #[test]
 fn node_recovers_within_20_s_from_dropped_packets() {
-    play_with_packet_loss("node_recovers_within_20_s_from_dropped_packets", &NODE);
+    run_test_with_packet_loss("node_recovers_within_20_s_from_dropped_packets", &NODE);
 }
 
 #[test]
 fn go_recovers_within_20_s_from_dropped_packets() {
-    play_with_packet_loss("go_recovers_within_20_s_from_dropped_packets", &GO);
+    run_test_with_packet_loss("go_recovers_within_20_s_from_dropped_packets", &GO);
 }
 
 #[test]
 fn java_recovers_within_20_s_from_dropped_packets() {
-    play_with_packet_loss("java_recovers_within_20_s_from_dropped_packets", &JAVA);
+    run_test_with_packet_loss("java_recovers_within_20_s_from_dropped_packets", &JAVA);
 }
 
 #[test]
@@ -258,20 +258,20 @@ fn rust_recovers_within_20_s_from_dropped_packets() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_client_loses_nothing_when_host_and_gateway_are_killed() {
-    play("python_client_loses_nothing_when_host_and_gateway_are_killed", &PYTHON).await;
+    run_test("python_client_loses_nothing_when_host_and_gateway_are_killed", &PYTHON).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_client_loses_nothing_when_host_and_gateway_are_killed() {
-    play("node_client_loses_nothing_when_host_and_gateway_are_killed", &NODE).await;
+    run_test("node_client_loses_nothing_when_host_and_gateway_are_killed", &NODE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn go_client_loses_nothing_when_host_and_gateway_are_killed() {
-    play("go_client_loses_nothing_when_host_and_gateway_are_killed", &GO).await;
+    run_test("go_client_loses_nothing_when_host_and_gateway_are_killed", &GO).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn java_client_loses_nothing_when_host_and_gateway_are_killed() {
-    play("java_client_loses_nothing_when_host_and_gateway_are_killed", &JAVA).await;
+    run_test("java_client_loses_nothing_when_host_and_gateway_are_killed", &JAVA).await;
 }

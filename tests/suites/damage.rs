@@ -36,7 +36,7 @@ const STUFFING: usize = 40;
 const STUFFING_BYTES: usize = 200 << 10;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for a damaged host to be rebuilt.
-const MEND_WITHIN: Duration = Duration::from_secs(30);
+const REPAIR_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout for the first part of a snapshot to arrive at an empty host.
 const STAGED_WITHIN: Duration = Duration::from_secs(10);
 /// Time budget per damage, far above the normal duration on a busy machine.
@@ -103,7 +103,7 @@ impl Run<'_> {
         }
         let mut ledger = Ledger::open(client, ROOMS).await?;
         ledger.flow(SERVE_WITHIN).await?;
-        self.site.become_whole(SERVE_WITHIN).await?;
+        self.site.wait_until_replicated(SERVE_WITHIN).await?;
         let parts = if self.is_staged { &Part::ALL[..] } else { &Part::ALL[..Part::ALL.len() - 1] };
         let mut last = None;
         for number in 0..damages {
@@ -112,14 +112,14 @@ impl Run<'_> {
             self.stop(&mut ledger, victim).await?;
             let damage =
                 self.damage(&mut ledger, victim, part).await.with_context(|| format!("{part:?} of {victim}"))?;
-            self.mend(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
+            self.recover(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
             last = Some(victim);
         }
         // Stop one more host, to verify the last repaired host too.
         let witness = self.another(last);
         self.stop(&mut ledger, witness).await?;
         self.site.start_host(witness)?;
-        self.site.become_whole(MEND_WITHIN).await?;
+        self.site.wait_until_replicated(REPAIR_WITHIN).await?;
         let account = ledger.close().await?;
         self.evidence.saw("cluster");
         self.evidence.fact(format!("writes and reads of cluster {}", self.evidence.count("cluster")), &account);
@@ -142,7 +142,7 @@ impl Run<'_> {
                 // Replaying the log at startup writes SST files.
                 Part::Table => {
                     self.site.start_host(victim)?;
-                    self.site.become_whole(MEND_WITHIN).await?;
+                    self.site.wait_until_replicated(REPAIR_WITHIN).await?;
                     self.stop(ledger, victim).await?;
                 }
                 Part::Staged => self.stop_while_filled(victim).await?,
@@ -174,12 +174,12 @@ impl Run<'_> {
     }
 
     /// Starts the damaged host, waits for its recovery, and records the outcome.
-    async fn mend(&mut self, ledger: &mut Ledger, victim: usize, damage: &Damage) -> Result<()> {
+    async fn recover(&mut self, ledger: &mut Ledger, victim: usize, damage: &Damage) -> Result<()> {
         let before = store(self.site.data(victim))?;
         let endings = self.site.endings().len();
         self.site.start_host(victim)?;
         ledger.flow(FAILOVER_WITHIN).await?;
-        let took = self.site.become_whole(MEND_WITHIN).await?;
+        let took = self.site.wait_until_replicated(REPAIR_WITHIN).await?;
         let is_hidden = damage.take_back()?;
         let outcome = outcome(self.site, victim, &before, endings, is_hidden)?;
         eprintln!("host {victim}, {damage}: {outcome} ({took:?})");

@@ -11,7 +11,7 @@ use conclave_proto::v1::DescribeDocumentRequest;
 use conclave_tests::alone::{lose_leader, with_cluster};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::editor::{open, read_to, subscribe, type_as};
-use conclave_tests::node::{Kit, Opening, Protocol, say_skipped};
+use conclave_tests::node::{EditorOptions, Kit, Protocol, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_tests::trace::{self, AuthoredEdit, ConcurrentTrace, Trace};
 use conclave_workload::news::{ROOT, described_text};
@@ -88,11 +88,11 @@ async fn read_by_others(cluster: &Cluster, room: &str, end: &str) -> Result<()> 
     let (gateway, token) = (cluster.address(), cluster.token("reader").await?);
     for protocol in [Protocol::YWebsocket, Protocol::Pycrdt] {
         let opening =
-            Opening { protocol, gateway: &gateway, room, document: PAPER, token: &token, create: Some(false) };
+            EditorOptions { protocol, gateway: &gateway, room, document: PAPER, token: &token, create: Some(false) };
         match Kit::find().and_then(|kit| kit.open(opening)) {
             Ok(mut editor) => drop(editor.until("the trace's end", |state| state.text == end).await?),
             Err(lack) => {
-                say_skipped(&format!("{} reads the document of {room}", protocol.name()), &lack);
+                report_skipped(&format!("{} reads the document of {room}", protocol.name()), &lack);
                 break;
             }
         }

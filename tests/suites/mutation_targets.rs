@@ -14,7 +14,7 @@ use conclave_proto::v1::{
     AckDeliveriesRequest, CreateRoomRequest, Delivery, ListRoomsRequest, ListRoomsResponse, NewItem,
     ReceiveItemsRequest, SendItemsRequest,
 };
-use conclave_tests::cluster::{Place, faults_binary, free_address};
+use conclave_tests::cluster::{NodeConfig, faults_binary, free_address};
 use conclave_tests::faults::{on_site, with_faults};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout};
 
 const ROOM: &str = "targets";
 /// Environment that disables the planted bug until a test enables it on a host.
-const SOUND: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
+const NO_BUG: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
 
 /// Returns a layout with one shard, so that the last item sent is the last entry of its log.
 fn plain() -> Layout {
@@ -41,17 +41,17 @@ fn on_images() -> Layout {
 }
 
 /// Restarts every host with the planted bug enabled.
-async fn infect(site: &mut Site) -> Result<()> {
+async fn restart_with_bug(site: &mut Site) -> Result<()> {
     for host in 0..site.hosts() {
         site.cluster_mut().stop_host(host).await?;
-        site.make_buggy(host);
+        site.enable_planted_bug(host);
     }
     (0..site.hosts()).try_for_each(|host| site.start_host(host))
 }
 
-fn cure_and_start(site: &mut Site, hosts: &[usize]) -> Result<()> {
+fn start_without_bug(site: &mut Site, hosts: &[usize]) -> Result<()> {
     for &host in hosts {
-        site.make_sound(host);
+        site.disable_planted_bug(host);
         site.start_host(host)?;
     }
     Ok(())
@@ -65,13 +65,13 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
-    with_faults(name, on_images(), &SOUND, async |site| {
+    with_faults(name, on_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        infect(site).await?;
+        restart_with_bug(site).await?;
         receipts.send(30).await?;
         let all = [0, 1, 2];
         site.cut_power(&all)?;
-        cure_and_start(site, &all)?;
+        start_without_bug(site, &all)?;
         receipts.settle(&[]).await
     });
 }
@@ -79,9 +79,9 @@ fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
 /// Catches the planted bug that counts failed appends towards the quorum.
 #[test]
 fn a_leader_without_a_quorum_acknowledges_nothing() {
-    with_faults("a_leader_without_a_quorum_acknowledges_nothing", plain(), &SOUND, async |site| {
+    with_faults("a_leader_without_a_quorum_acknowledges_nothing", plain(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        infect(site).await?;
+        restart_with_bug(site).await?;
         receipts.send(5).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
         let followers = others(site, leader);
@@ -89,7 +89,7 @@ fn a_leader_without_a_quorum_acknowledges_nothing() {
         let lonely = "sent to a leader alone";
         let acknowledged = receipts.try_send(lonely.into(), Duration::from_secs(1)).await;
         site.kill_host(leader)?;
-        cure_and_start(site, &followers)?;
+        start_without_bug(site, &followers)?;
         receipts.send(1).await?;
         eprintln!("the leader alone acknowledged: {acknowledged}");
         receipts.settle(&[lonely.into()]).await
@@ -141,7 +141,7 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
 fn a_replica_without_a_majority_answers_no_read() {
     /// Time for which the host is queried. A started host refuses each read at once.
     const ASKED_FOR: Duration = Duration::from_secs(4);
-    with_faults("a_replica_without_a_majority_answers_no_read", plain(), &SOUND, async |site| {
+    with_faults("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let claims = claims(site).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
@@ -151,7 +151,7 @@ fn a_replica_without_a_majority_answers_no_read() {
         receipts.client().create_room(CreateRoomRequest { name: name.clone(), ..Default::default() }).await?;
         let rest = others(site, behind);
         site.cluster_mut().kill_hosts(&rest)?;
-        site.make_buggy(behind);
+        site.enable_planted_bug(behind);
         site.start_host(behind)?;
         let address = site.cluster().host_address(behind).to_owned();
         let connected = eventually("a connection", || RawClient::connect(&address)).await?;
@@ -231,14 +231,14 @@ fn terms_led(log: &str) -> Result<Vec<u64>> {
 /// Catches the planted bug that drops the last log entry when the log is opened.
 #[test]
 fn the_last_entry_survives_a_power_cut_of_all_hosts() {
-    with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", on_images(), &SOUND, async |site| {
+    with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", on_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         let all = [0, 1, 2];
         // Applied state is not synced, so the last item survives only in the log.
         site.cut_power(&all)?;
         for host in all {
-            site.make_buggy(host);
+            site.enable_planted_bug(host);
             site.start_host(host)?;
         }
         receipts.settle(&[]).await
@@ -256,10 +256,10 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
     /// Number of bodies to corrupt: fewer than one snapshot holds, so that the retry arrives intact.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
-    let furnish = |host: usize, place: Place| {
-        let mut place = Place { binary: Some(faults_binary()?), ..place };
+    let furnish = |host: usize, place: NodeConfig| {
+        let mut place = NodeConfig { binary: Some(faults_binary()?), ..place };
         let short_log = [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
-        place.environment.extend(short_log.iter().chain(&SOUND).map(|(key, value)| ((*key).into(), (*value).into())));
+        place.environment.extend(short_log.iter().chain(&NO_BUG).map(|(key, value)| ((*key).into(), (*value).into())));
         place.listen = (host == BEHIND).then(|| listen.clone());
         Ok(place)
     };
@@ -278,7 +278,7 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
             receipts.send(1).await?;
         }
         tampering.change(CHANGED);
-        site.make_buggy(BEHIND);
+        site.enable_planted_bug(BEHIND);
         site.start_host(BEHIND)?;
         let changed = || async {
             ensure!(tampering.changed() > 0, "no snapshot has passed");

@@ -97,7 +97,7 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
             start(site, &hosts)?;
         }
         ledger.flow(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
-        site.become_whole(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
+        site.wait_until_replicated(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         ensure!(site.endings().is_empty(), "after cut {cut} of {hosts:?}: {:?}", site.endings());
         let account = ledger.compare_clean().await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         evidence.fact("writes and reads", account);

@@ -42,7 +42,7 @@ const ALL_WITHIN: Duration = Duration::from_secs(50);
 
 /// Kind of a test item, derived from its number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Like {
+enum ItemKind {
     Plain,
     Late,
     /// The item belongs to this group.
@@ -51,21 +51,21 @@ enum Like {
     Poison,
 }
 
-fn like(number: u64) -> Like {
+fn like(number: u64) -> ItemKind {
     match number % 10 {
-        0 | 1 => Like::Late,
-        2..=4 => Like::Grouped(number % GROUPS),
-        5 if number % 50 == 5 => Like::Poison,
-        _ => Like::Plain,
+        0 | 1 => ItemKind::Late,
+        2..=4 => ItemKind::Grouped(number % GROUPS),
+        5 if number % 50 == 5 => ItemKind::Poison,
+        _ => ItemKind::Plain,
     }
 }
 
 fn item(number: u64) -> NewItem {
     let plain = NewItem { body: number.to_string().into(), ..Default::default() };
     match like(number) {
-        Like::Plain | Like::Poison => plain,
-        Like::Late => NewItem { delay: DELAY.try_into().ok(), ..plain },
-        Like::Grouped(group) => NewItem { group: group.to_string(), ..plain },
+        ItemKind::Plain | ItemKind::Poison => plain,
+        ItemKind::Late => NewItem { delay: DELAY.try_into().ok(), ..plain },
+        ItemKind::Grouped(group) => NewItem { group: group.to_string(), ..plain },
     }
 }
 
@@ -73,7 +73,7 @@ fn item(number: u64) -> NewItem {
 async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     let mut began = BTreeMap::new();
     for number in 0..ITEMS {
-        if like(number) == Like::Late {
+        if like(number) == ItemKind::Late {
             began.insert(number, Instant::now());
         }
         let (parent, request_id) = (QUEUE.to_owned(), number.to_string());
@@ -109,7 +109,7 @@ impl Worker {
         let (resource, consumer) = (QUEUE.to_owned(), "worker".to_owned());
         let subscribe = Subscribe { resource, consumer, window: WINDOW, ..Default::default() };
         let mut deliveries = session.subscribe(subscribe).await?;
-        let (good, mut enough) = (of_kind(|kind| kind != Like::Poison).len(), Some(enough));
+        let (good, mut enough) = (of_kind(|kind| kind != ItemKind::Poison).len(), Some(enough));
         let mut look = tokio::time::interval(POLL);
         loop {
             tokio::select! {
@@ -147,12 +147,12 @@ impl Worker {
         let number: u64 = std::str::from_utf8(&delivery.body)?.parse()?;
         if let Entry::Vacant(first) = self.came.entry(number) {
             first.insert(Instant::now());
-            if let Like::Grouped(group) = like(number) {
+            if let ItemKind::Grouped(group) = like(number) {
                 self.groups.entry(group).or_default().push(number);
             }
         }
         let (parent, deliveries) = (QUEUE.to_owned(), delivery.id.into_iter().collect());
-        let settling = if like(number) == Like::Poison {
+        let settling = if like(number) == ItemKind::Poison {
             let nack = NackDeliveriesRequest { parent, deliveries, reason: "poison".into(), ..Default::default() };
             let reply = session.nack_deliveries(nack);
             async move { (number, reply.await.map(|_| false)) }.boxed()
@@ -165,7 +165,7 @@ impl Worker {
     }
 }
 
-fn of_kind(which: impl Fn(Like) -> bool) -> BTreeSet<u64> {
+fn of_kind(which: impl Fn(ItemKind) -> bool) -> BTreeSet<u64> {
     (0..ITEMS).filter(|number| which(like(*number))).collect()
 }
 
@@ -194,7 +194,7 @@ async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
         };
         let (worker, began) = timeout(ALL_WITHIN, work).await.context("the work took too long")??;
 
-        let good = of_kind(|kind| kind != Like::Poison);
+        let good = of_kind(|kind| kind != ItemKind::Poison);
         ensure!(worker.counted.keys().copied().collect::<BTreeSet<_>>() == good, "not the items that were sent");
         let twice: Vec<_> = worker.counted.iter().filter(|(_, count)| **count != 1).collect();
         ensure!(twice.is_empty(), "acknowledged more than once: {twice:?}");
@@ -215,7 +215,7 @@ async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
 
 /// Checks that the queue is empty and that each poison item is in the dead-letter queue exactly once.
 async fn is_settled(client: &Client) -> Result<()> {
-    let (good, poison) = (of_kind(|kind| kind != Like::Poison), of_kind(|kind| kind == Like::Poison));
+    let (good, poison) = (of_kind(|kind| kind != ItemKind::Poison), of_kind(|kind| kind == ItemKind::Poison));
     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;
     let queue = queue.queue.context("no queue")?;
     let totals = queue.totals.context("no totals")?;

@@ -13,8 +13,8 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::within;
-use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, Place, binary, free_address};
-use conclave_tests::node::say_skipped;
+use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
+use conclave_tests::node::report_skipped;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -134,9 +134,9 @@ fn of_checkout(path: &str) -> Result<PathBuf> {
 /// Starts a host and a gateway of this program.
 fn start_cluster(program: &Path) -> Result<Cluster> {
     let folder = TempDir::new()?;
-    let place = |name: &str| -> Result<Place> {
+    let place = |name: &str| -> Result<NodeConfig> {
         let data = folder.path().join(name);
-        Ok(Place { address: free_address()?, binary: Some(program.to_owned()), data, ..Place::default() })
+        Ok(NodeConfig { address: free_address()?, binary: Some(program.to_owned()), data, ..NodeConfig::default() })
     };
     let (host, gateway) = (place("host-0")?, place("gateway")?);
     Cluster::start_at(folder, vec![host], gateway, 4)
@@ -200,7 +200,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let dpkg = Command::new("dpkg-deb").arg("--version").stdout(Stdio::null()).status().await;
     if let Err(error) = dpkg {
         let reason = anyhow::Error::from(error).context("dpkg-deb cannot be run");
-        say_skipped("the_quick_start_works_with_the_packaged_binary", &reason);
+        report_skipped("the_quick_start_works_with_the_packaged_binary", &reason);
         return Ok(());
     }
     let folder = TempDir::new()?;

@@ -17,7 +17,7 @@ const ROOM: &str = "slow";
 const SLOWER_MS: u64 = 1_200;
 /// Time for which the disks of all hosts are slow.
 const SLOW_FOR: Duration = Duration::from_secs(15);
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
+const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 4;
 const ITEM_BYTES: usize = 64 << 10;
 
@@ -31,7 +31,7 @@ fn a_slow_disk_causes_no_election_and_no_unknown_outcome() {
         let client = site.cluster().client_with_room("sender", ROOM).await?;
         send(&client, Instant::now()).await?;
         // Wait until every shard has elected its first leader.
-        site.become_whole(WHOLE_WITHIN).await?;
+        site.wait_until_replicated(REPLICATED_WITHIN).await?;
         let before = terms(site.cluster()).await?;
         std::fs::write(&switch, "")?;
         let until = Instant::now() + SLOW_FOR;

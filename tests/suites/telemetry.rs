@@ -14,7 +14,7 @@ use conclave_proto::v1::{
 };
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{Cluster, free_address};
-use conclave_tests::node::say_skipped;
+use conclave_tests::node::report_skipped;
 use conclave_tests::process::{Launch, Process};
 use conclave_workload::patience::eventually;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
@@ -35,7 +35,7 @@ const JOB: &str = "conclave";
 
 /// A span as the collector received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Seen {
+struct CollectedSpan {
     service: String,
     name: String,
     id: String,
@@ -44,7 +44,7 @@ struct Seen {
 
 /// A collector that keeps the spans of [`TRACE`].
 #[derive(Debug, Clone, Default)]
-struct Collector(Arc<Mutex<Vec<Seen>>>);
+struct Collector(Arc<Mutex<Vec<CollectedSpan>>>);
 
 #[tonic::async_trait]
 impl TraceService for Collector {
@@ -59,7 +59,7 @@ impl TraceService for Collector {
             let service = format!("{:?}", service.and_then(|pair| pair.value.clone()));
             let service = if service.contains("conclave-gateway") { "gateway" } else { "host" };
             let spans = from.scope_spans.into_iter().flat_map(|scope| scope.spans);
-            self.0.lock().extend(spans.filter(|span| hex(&span.trace_id) == TRACE).map(|span| Seen {
+            self.0.lock().extend(spans.filter(|span| hex(&span.trace_id) == TRACE).map(|span| CollectedSpan {
                 service: service.to_owned(),
                 name: span.name.clone(),
                 id: hex(&span.span_id),
@@ -83,7 +83,7 @@ impl Collector {
     /// Returns each span's path from the caller, such as `gateway SendItems > host SendItems > host queue`.
     fn paths(&self) -> Vec<String> {
         let seen = self.0.lock().clone();
-        let path = |span: &Seen| {
+        let path = |span: &CollectedSpan| {
             let (mut names, mut next) = (Vec::new(), Some(span));
             while let Some(span) = next {
                 let name = span.name.rsplit('/').next().unwrap_or_default();
@@ -211,7 +211,7 @@ async fn series(prometheus: &str, query: &str) -> Result<usize> {
 async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()> {
     let test = "metrics_pass_promtool_and_every_dashboard_panel_has_data";
     if Command::new("promtool").arg("--version").output().is_err() {
-        say_skipped(test, &anyhow!("there is no promtool (Debian: prometheus)"));
+        report_skipped(test, &anyhow!("there is no promtool (Debian: prometheus)"));
         return Ok(());
     }
     within(async {

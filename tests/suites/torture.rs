@@ -18,7 +18,7 @@ const REPORT: &str = "CONCLAVE_REPORT";
 /// Duration of the run that needs no privileges, because it has no disk, network or clock faults.
 const PROCESSES_ALONE: Duration = Duration::from_secs(20);
 /// Extra time for starting the cluster, reading all data back and checking the history.
-const AROUND_IT: Duration = Duration::from_secs(300);
+const EXTRA_TIME: Duration = Duration::from_secs(300);
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
 
@@ -32,7 +32,7 @@ fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
     let seconds = std::env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
     let lasts = Duration::from_secs(seconds);
     let layout = Layout::full(HOSTS, SHARDS);
-    enclosed("random_faults_of_all_kinds_lose_no_acknowledged_write", &layout.needs(), lasts + AROUND_IT, || {
+    enclosed("random_faults_of_all_kinds_lose_no_acknowledged_write", &layout.needs(), lasts + EXTRA_TIME, || {
         torture::run(options(lasts, layout))
     });
 }
@@ -40,6 +40,6 @@ fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_process_faults_lose_no_acknowledged_write() {
     let run = torture::run(Options { report: None, ..options(PROCESSES_ALONE, Layout::plain(HOSTS, SHARDS)) });
-    let ended = tokio::time::timeout(PROCESSES_ALONE + AROUND_IT, run).await.expect("the run took too long");
+    let ended = tokio::time::timeout(PROCESSES_ALONE + EXTRA_TIME, run).await.expect("the run took too long");
     ended.expect("nothing is lost");
 }

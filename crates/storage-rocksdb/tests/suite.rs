@@ -26,11 +26,11 @@ mod many_staged_files {
     }
 
     conclave_testkit::engine_suite!(store =>
-        an_installation_replaces_its_range_and_nothing_else,
-        an_installation_of_nothing_empties_its_range,
-        an_installation_survives_reopening,
+        installing_staged_keys_replaces_only_their_range,
+        installing_an_empty_staging_clears_its_range,
+        installed_keys_survive_reopening,
         a_dropped_staging_changes_nothing,
-        a_staging_takes_ascending_keys_of_its_range_alone,
+        staging_accepts_only_ascending_keys_within_its_range,
         readers_see_the_whole_old_range_or_the_whole_new_one,
     );
 }

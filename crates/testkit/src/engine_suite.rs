@@ -11,11 +11,11 @@ use conclave_storage::{Engine, Family, KeyRange, Pairs, WriteBatch};
 mod ordered_map;
 mod staging;
 
-pub use ordered_map::it_agrees_with_an_ordered_map;
+pub use ordered_map::random_operations_match_an_ordered_map;
 pub use staging::{
-    a_dropped_staging_changes_nothing, a_staging_takes_ascending_keys_of_its_range_alone,
-    an_installation_of_nothing_empties_its_range, an_installation_replaces_its_range_and_nothing_else,
-    an_installation_survives_reopening, readers_see_the_whole_old_range_or_the_whole_new_one,
+    a_dropped_staging_changes_nothing, installed_keys_survive_reopening, installing_an_empty_staging_clears_its_range,
+    installing_staged_keys_replaces_only_their_range, readers_see_the_whole_old_range_or_the_whole_new_one,
+    staging_accepts_only_ascending_keys_within_its_range,
 };
 
 /// Generates a `#[test]` for each function of [`engine_suite`](mod@crate::engine_suite).
@@ -34,23 +34,23 @@ macro_rules! engine_suite {
             empty_and_inverted_ranges_hold_nothing,
             a_long_scan_is_complete,
             a_scan_may_cross_key_prefixes_of_any_length,
-            a_range_is_deleted_without_its_end,
-            a_batch_applies_as_one,
+            delete_range_excludes_the_end_key,
+            a_batch_applies_atomically,
             an_empty_batch_changes_nothing,
             a_snapshot_does_not_change,
             a_snapshot_outlives_the_caller_s_engine,
             a_running_scan_does_not_see_later_writes,
             synced_data_survives_reopening,
             deletions_survive_reopening,
-            writes_of_many_threads_all_arrive,
+            concurrent_writes_are_all_stored,
             statistics_count_what_was_written,
-            an_installation_replaces_its_range_and_nothing_else,
-            an_installation_of_nothing_empties_its_range,
-            an_installation_survives_reopening,
+            installing_staged_keys_replaces_only_their_range,
+            installing_an_empty_staging_clears_its_range,
+            installed_keys_survive_reopening,
             a_dropped_staging_changes_nothing,
-            a_staging_takes_ascending_keys_of_its_range_alone,
+            staging_accepts_only_ascending_keys_within_its_range,
             readers_see_the_whole_old_range_or_the_whole_new_one,
-            it_agrees_with_an_ordered_map,
+            random_operations_match_an_ordered_map,
         }
     };
     ($store:expr => $($claim:ident),+ $(,)?) => {
@@ -219,7 +219,7 @@ pub fn a_scan_may_cross_key_prefixes_of_any_length(open: &impl OpenStore) {
     }
 }
 
-pub fn a_range_is_deleted_without_its_end(open: &impl OpenStore) {
+pub fn delete_range_excludes_the_end_key(open: &impl OpenStore) {
     let engine = open();
     write(&*engine, |batch| {
         for key in [b"a", b"b", b"c", b"d"] {
@@ -237,7 +237,7 @@ pub fn a_range_is_deleted_without_its_end(open: &impl OpenStore) {
 }
 
 /// A concurrent reader sees the same value in both keys of a batch, in every snapshot.
-pub fn a_batch_applies_as_one(open: &impl OpenStore) {
+pub fn a_batch_applies_atomically(open: &impl OpenStore) {
     let engine = open();
     let set = |value: u32| {
         write(&*engine, |batch| {
@@ -360,7 +360,7 @@ pub fn deletions_survive_reopening(open: &impl OpenStore) {
     assert_eq!(keys(open().scan(Family::State, range(b"", b"\xff"))), ["d"]);
 }
 
-pub fn writes_of_many_threads_all_arrive(open: &impl OpenStore) {
+pub fn concurrent_writes_are_all_stored(open: &impl OpenStore) {
     let engine = open();
     std::thread::scope(|scope| {
         for thread in 0..4u32 {

@@ -13,7 +13,7 @@ use conclave_proto::v1::event::Kind as EventKind;
 use conclave_proto::v1::{AckDeliveriesRequest, Delivery, FollowMessagesRequest, ReceiveItemsRequest};
 
 use super::book::{Book, Kind};
-use super::{Shelf, lock};
+use super::{SharedBook, lock};
 use conclave_workload::patience::eventually;
 
 /// Timeout for the next update while reading a room's log.
@@ -23,7 +23,7 @@ const ITEMS_AT_ONCE: u32 = 128;
 /// Lease of the items received here. If an ack is lost, the item is delivered again after this time.
 const LEASE: Duration = Duration::from_secs(30);
 /// Maximum number of violations that are described individually.
-const MAX_TOLD: usize = 20;
+const MAX_REPORTED: usize = 20;
 
 /// Result of a comparison.
 #[derive(Debug, Default, Clone)]
@@ -54,7 +54,7 @@ impl Account {
     }
 
     fn tell(&mut self, what: String) {
-        if self.told.len() < MAX_TOLD {
+        if self.told.len() < MAX_REPORTED {
             self.told.push(what);
         }
     }
@@ -87,7 +87,7 @@ impl fmt::Display for Account {
 /// Revisions and bodies of a room's messages, in log order.
 type Log = Vec<(u64, Bytes)>;
 
-pub async fn of_room(client: &Client, book: &Shelf) -> Result<Account> {
+pub async fn of_room(client: &Client, book: &SharedBook) -> Result<Account> {
     // Copy the acknowledged writes first: a write acknowledged during the read need not appear in its result.
     let (room, messages, items) = {
         let book = lock(book);
@@ -180,7 +180,7 @@ async fn read_log(client: &Client, room: &str) -> Result<Log> {
 }
 
 /// Receives and acks all waiting items.
-async fn drain(client: &Client, book: &Shelf, account: &mut Account) -> Result<()> {
+async fn drain(client: &Client, book: &SharedBook, account: &mut Account) -> Result<()> {
     let queue = lock(book).queue();
     loop {
         let receive = || async {

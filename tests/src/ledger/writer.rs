@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Interval;
 
 use super::book::Kind;
-use super::{Shelf, lock};
+use super::{SharedBook, lock};
 
 /// Interval between two requests of one writer. Fifty per second and room fill logs and SST files without saturating
 /// two cores.
@@ -25,15 +25,15 @@ const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 struct Answer {
     number: u64,
-    told: Result<Told, ClientError>,
+    told: Result<Acknowledgement, ClientError>,
 }
 
-enum Told {
+enum Acknowledgement {
     Message { revision: u64 },
     Item { place: u64, revision: u64 },
 }
 
-pub async fn write(client: Client, book: Shelf, mut stop: watch::Receiver<bool>) -> Result<()> {
+pub async fn write(client: Client, book: SharedBook, mut stop: watch::Receiver<bool>) -> Result<()> {
     let room = lock(&book).room().to_owned();
     let mut pace = tokio::time::interval(PACE);
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -50,7 +50,7 @@ pub async fn write(client: Client, book: Shelf, mut stop: watch::Receiver<bool>)
 }
 
 /// Writes until the session is lost or the writer is stopped, then waits for all responses.
-async fn use_session(session: &Session, book: &Shelf, pace: &mut Interval, stop: &mut watch::Receiver<bool>) {
+async fn use_session(session: &Session, book: &SharedBook, pace: &mut Interval, stop: &mut watch::Receiver<bool>) {
     let mut in_flight: FuturesUnordered<BoxFuture<'static, Answer>> = FuturesUnordered::new();
     let mut is_lost = false;
     while !is_lost && !*stop.borrow() || !in_flight.is_empty() {
@@ -63,31 +63,32 @@ async fn use_session(session: &Session, book: &Shelf, pace: &mut Interval, stop:
     }
 }
 
-fn ask(session: &Session, book: &Shelf) -> BoxFuture<'static, Answer> {
+fn ask(session: &Session, book: &SharedBook) -> BoxFuture<'static, Answer> {
     let mut book = lock(book);
     if (book.asked() + 1).is_multiple_of(ITEM_EVERY) {
         let (number, body) = book.ask(Kind::Item);
         let items = vec![NewItem { body, ..Default::default() }];
         let reply = session.send_items(SendItemsRequest { parent: book.queue(), items, ..Default::default() });
-        let told =
-            async move { reply.await.map(|sent| Told::Item { place: sent.first_item, revision: sent.revision }) };
+        let told = async move {
+            reply.await.map(|sent| Acknowledgement::Item { place: sent.first_item, revision: sent.revision })
+        };
         told.map(move |told| Answer { number, told }).boxed()
     } else {
         let (number, body) = book.ask(Kind::Message);
         let message = Some(NewMessage { r#type: "entry".into(), body, ..Default::default() });
         let request = PostMessageRequest { parent: book.room().to_owned(), message, ..Default::default() };
         let reply = session.post_message(request);
-        let told = async move { reply.await.map(|posted| Told::Message { revision: posted.revision }) };
+        let told = async move { reply.await.map(|posted| Acknowledgement::Message { revision: posted.revision }) };
         told.map(move |told| Answer { number, told }).boxed()
     }
 }
 
 /// Records a response. Returns true if the session is lost.
-fn note(book: &Shelf, answer: Answer) -> bool {
+fn note(book: &SharedBook, answer: Answer) -> bool {
     let mut book = lock(book);
     match answer.told {
-        Ok(Told::Message { revision }) => book.note_message(answer.number, revision),
-        Ok(Told::Item { place, revision }) => book.note_item(answer.number, place, revision),
+        Ok(Acknowledgement::Message { revision }) => book.note_message(answer.number, revision),
+        Ok(Acknowledgement::Item { place, revision }) => book.note_item(answer.number, place, revision),
         // Overload is temporary, so the session stays usable.
         Err(error) if error.reason == Some(ErrorReason::Overloaded) => book.refused += 1,
         Err(_) => {

@@ -48,7 +48,7 @@ where
     } else if std::env::var_os(INSIDE).is_some() {
         prepare_inside().and_then(|()| run(within, test))
     } else if let Err(lack) = check(needs) {
-        return say_skipped(name, &format!("{lack:#}"));
+        return report_skipped(name, &format!("{lack:#}"));
     } else {
         run_again_inside(name)
     };
@@ -119,7 +119,7 @@ fn inside(script: &str) -> Result<()> {
 
 /// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
 /// counts.
-fn say_skipped(name: &str, reason: &str) {
+fn report_skipped(name: &str, reason: &str) {
     let reason = reason.replace('\n', " ");
     // Ignore write errors: a closed terminal must not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {name}: {reason}");

@@ -17,7 +17,7 @@ const MAX_ENDINGS: usize = 2_000;
 
 /// A host exit that the test did not request.
 #[derive(Debug, Clone)]
-pub struct Ending {
+pub struct HostExit {
     pub host: usize,
     pub status: ExitStatus,
     /// Time at which the supervisor noticed the exit.
@@ -26,7 +26,7 @@ pub struct Ending {
 
 #[derive(Debug)]
 pub struct Supervisor {
-    endings: Vec<Ending>,
+    endings: Vec<HostExit>,
     /// For each host that has exited, the earliest time of its restart.
     waiting: Vec<Option<Instant>>,
 }
@@ -37,12 +37,12 @@ impl Supervisor {
     }
 
     /// Records new exits and restarts the hosts whose delay is over. Hosts that a test has stopped are left alone.
-    pub fn look(&mut self, cluster: &mut Cluster) -> Result<Vec<Ending>> {
+    pub fn look(&mut self, cluster: &mut Cluster) -> Result<Vec<HostExit>> {
         let now = Instant::now();
         let mut noticed = Vec::new();
         for host in 0..self.waiting.len() {
             if let Some(status) = cluster.host_ended(host)? {
-                noticed.push(Ending { host, status, at: now });
+                noticed.push(HostExit { host, status, at: now });
                 self.waiting[host] = Some(now + START_AGAIN_AFTER);
             }
             if self.waiting[host].is_some_and(|from| from <= now) {
@@ -63,7 +63,7 @@ impl Supervisor {
         self.waiting[host] = None;
     }
 
-    pub fn endings(&self) -> &[Ending] {
+    pub fn endings(&self) -> &[HostExit] {
         &self.endings
     }
 }

@@ -74,7 +74,7 @@ impl Kind {
     pub fn possible(layout: &Layout) -> Vec<Kind> {
         let has_images = matches!(layout.disks, Disks::Images { .. });
         let has_wires = layout.wires == Wires::Namespaces;
-        let has_clocks = layout.clocks == Clocks::OfTheirOwn;
+        let has_clocks = layout.clocks == Clocks::PerHost;
         let can = |kind: &Kind| match kind {
             Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => has_wires,
             Kind::PowerCut | Kind::PowerCutMajority | Kind::PowerCutAll => has_images,
@@ -133,7 +133,7 @@ impl Kind {
 
     /// Returns true if this fault may start only when every replica exists and has caught up. Otherwise another fault
     /// could cause the measured delay or a data loss.
-    pub fn wants_it_whole(self) -> bool {
+    pub fn needs_full_replication(self) -> bool {
         matches!(self, Kind::KillLeader | Kind::Damage)
     }
 

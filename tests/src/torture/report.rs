@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Options;
 use super::kind::Kind;
 use super::outage::{self, Distribution};
-use super::stage::Stage;
+use super::stage::FaultInjector;
 use conclave_workload::checks::{INVARIANTS, Tally, Verdict};
 use conclave_workload::history::History;
 
@@ -28,7 +28,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    pub fn of(history: &History, verdict: &Verdict, options: &Options, stage: &Stage) -> Summary {
+    pub fn of(history: &History, verdict: &Verdict, options: &Options, stage: &FaultInjector) -> Summary {
         let (violations, wrong) = match verdict {
             Verdict::Ok(_) => (0, Vec::new()),
             Verdict::Violations(_, found) => (found.len(), found.iter().map(ToString::to_string).collect()),

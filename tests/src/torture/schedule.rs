@@ -1,6 +1,6 @@
 //! Chooses the next fault: first every kind once, in an order set by the seed, then randomly by weight.
 //!
-//! A host has one fault at a time, and at most [`MOST_AT_ONCE`] faults are active. A fault that needs more hosts than
+//! A host has one fault at a time, and at most [`MAX_CONCURRENT_FAULTS`] faults are active. A fault that needs more hosts than
 //! are free waits while the active ones continue. No other fault starts while it waits, for a limited time; otherwise
 //! the rare kinds would never run.
 
@@ -10,12 +10,12 @@ use super::kind::{Kind, Victims};
 use conclave_workload::dice::Dice;
 
 /// Maximum number of concurrent faults. With three hosts, a third fault rarely finds a free host.
-const MOST_AT_ONCE: usize = 3;
+const MAX_CONCURRENT_FAULTS: usize = 3;
 /// Minimum and maximum interval between the starts of two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(2_500));
 
 /// Number of failed attempts to start the next fault before another kind is tried.
-const PATIENCE: usize = 8;
+const MAX_ATTEMPTS: usize = 8;
 
 /// A fault to inject: its kind, hosts and duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct Schedule {
     /// Kinds that were drawn but not yet started, in FIFO order.
     waiting: Vec<Kind>,
     /// Number of failed attempts to start the first waiting kind.
-    in_vain: usize,
+    failed_attempts: usize,
 }
 
 impl Schedule {
@@ -51,7 +51,7 @@ impl Schedule {
         let mut dice = Dice::new(seed);
         let mut waiting = kinds.clone();
         dice.shuffle(&mut waiting);
-        Schedule { dice, hosts, kinds, waiting, in_vain: 0 }
+        Schedule { dice, hosts, kinds, waiting, failed_attempts: 0 }
     }
 
     /// Returns a random delay until the next fault.
@@ -60,8 +60,8 @@ impl Schedule {
     }
 
     /// Returns true if the next fault may start only when all replicas have caught up.
-    pub fn wants_it_whole(&self) -> bool {
-        self.waiting.first().is_some_and(|kind| kind.wants_it_whole())
+    pub fn needs_full_replication(&self) -> bool {
+        self.waiting.first().is_some_and(|kind| kind.needs_full_replication())
     }
 
     /// Returns the next fault, or `None` if it cannot start yet.
@@ -72,17 +72,17 @@ impl Schedule {
         }
         let kind = *self.waiting.first()?;
         let Some(hosts) = self.victims(kind, situation) else {
-            self.in_vain += 1;
-            if self.in_vain >= PATIENCE {
+            self.failed_attempts += 1;
+            if self.failed_attempts >= MAX_ATTEMPTS {
                 let other = self.draw();
                 self.waiting.push(other);
                 self.waiting.rotate_left(1);
-                self.in_vain = 0;
+                self.failed_attempts = 0;
             }
             return None;
         };
         self.waiting.remove(0);
-        self.in_vain = 0;
+        self.failed_attempts = 0;
         let (shortest, longest) = kind.lasts();
         let lasts = shortest + self.dice.time(longest.saturating_sub(shortest));
         Some(Choice { kind, hosts, lasts })
@@ -104,8 +104,8 @@ impl Schedule {
     fn victims(&mut self, kind: Kind, situation: &Situation) -> Option<Vec<usize>> {
         let active = &situation.active;
         let has_a_cut = active.iter().any(|choice| choice.kind.is_a_cut());
-        let is_too_early = kind.wants_it_whole() && !(active.is_empty() && situation.is_whole);
-        if active.len() >= MOST_AT_ONCE || kind.is_a_cut() && has_a_cut || is_too_early {
+        let is_too_early = kind.needs_full_replication() && !(active.is_empty() && situation.is_whole);
+        if active.len() >= MAX_CONCURRENT_FAULTS || kind.is_a_cut() && has_a_cut || is_too_early {
             return None;
         }
         let is_free = |host: &usize| !active.iter().any(|choice| choice.hosts.contains(host));
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn a_store_is_not_damaged_while_another_is_rebuilt() {
         let mut schedule = Schedule::new(1, vec![Kind::Damage], 3);
-        assert!(schedule.wants_it_whole());
+        assert!(schedule.needs_full_replication());
         assert_eq!(schedule.choose(&Situation { is_whole: false, ..calm() }), None);
         assert!(schedule.choose(&calm()).is_some());
     }

@@ -12,7 +12,7 @@ use super::schedule::{Choice, Situation};
 use crate::cluster::{CLUSTER_TOKEN, binary};
 use crate::site::Site;
 use crate::site::damage::{Kind as Harm, Part};
-use crate::site::supervision::Ending;
+use crate::site::supervision::HostExit;
 use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::load::{Begun, Faults};
@@ -22,7 +22,7 @@ const LEADER_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for a host to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
 /// Timeout for querying the replicas of all hosts.
-const WHOLE_WITHIN: Duration = Duration::from_secs(3);
+const REPLICATED_WITHIN: Duration = Duration::from_secs(3);
 /// Size of a clock jump.
 const JUMP_SECONDS: i64 = 2 * 60 * 60;
 /// Time after a fault is healed during which a host may still exit because of it.
@@ -33,7 +33,7 @@ const KILLED_WITHIN: Duration = Duration::from_secs(8);
 /// Number of lines of each log that a failed run prints.
 const LOG_LINES: usize = 40;
 
-pub struct Stage {
+pub struct FaultInjector {
     site: Site,
     faults: Faults,
     rooms: Vec<String>,
@@ -43,7 +43,7 @@ pub struct Stage {
     excused: Vec<Option<Instant>>,
     /// True for each host whose store was damaged. The host may detect the damage at any later time.
     damaged: Vec<bool>,
-    unexplained: Vec<Ending>,
+    unexplained: Vec<HostExit>,
     /// Number of full disks that made their host exit.
     full_disks_noticed: usize,
 }
@@ -65,10 +65,10 @@ enum Disk {
     FullAndNoticed,
 }
 
-impl Stage {
-    pub fn new(site: Site, faults: Faults, rooms: Vec<String>, seed: u64) -> Stage {
+impl FaultInjector {
+    pub fn new(site: Site, faults: Faults, rooms: Vec<String>, seed: u64) -> FaultInjector {
         let hosts = site.hosts();
-        Stage {
+        FaultInjector {
             site,
             faults,
             rooms,
@@ -134,7 +134,7 @@ impl Stage {
 
     /// Returns true if every replica exists and has caught up.
     pub async fn is_whole(&self) -> bool {
-        let whole = tokio::time::timeout(WHOLE_WITHIN, status::whole(self.site.cluster())).await;
+        let whole = tokio::time::timeout(REPLICATED_WITHIN, status::whole(self.site.cluster())).await;
         whole.is_ok_and(|whole| whole.is_ok())
     }
 
@@ -228,7 +228,7 @@ impl Stage {
             Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => self.site.heal()?,
             Kind::ClockJump => self.site.jump_clock(first, 0)?,
             Kind::DiskError => {
-                self.site.mend_disk(first)?;
+                self.site.repair_disk(first)?;
                 self.start(&choice.hosts)?;
             }
             _ => self.start(&choice.hosts)?,
@@ -265,7 +265,7 @@ impl Stage {
     }
 
     /// Returns the host exits that no fault explains.
-    pub fn unexplained(&self) -> &[Ending] {
+    pub fn unexplained(&self) -> &[HostExit] {
         &self.unexplained
     }
 

@@ -22,7 +22,7 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use prost::Message;
 
 use super::expected::Expected;
-use super::place::Place;
+use super::place::Fixture;
 
 /// Credentials of the caller.
 enum As {
@@ -44,7 +44,7 @@ pub struct Call {
 }
 
 impl Call {
-    pub async fn run(self, place: &Place) -> Result<()> {
+    pub async fn run(self, place: &Fixture) -> Result<()> {
         let client: RawClient = match self.caller {
             As::Admin => place.admin.clone(),
             As::Nobody => place.raw.clone(),
@@ -82,7 +82,7 @@ const ACK: &str = "QueueService/AckDeliveries";
 const GET_QUEUE: &str = "QueueService/GetQueue";
 const LIST_QUEUES: &str = "QueueService/ListQueues";
 
-pub fn table(place: &Place) -> Vec<Call> {
+pub fn table(place: &Fixture) -> Vec<Call> {
     let mut all = Vec::new();
     all.extend(shape::malformed());
     all.extend(shape::names());

@@ -20,7 +20,7 @@ use tonic::Code;
 
 use super::calls::{ack, receive, send};
 use super::expected::{Expected, all_too_large, bad_name, invalid, refused, too_large};
-use super::place::{OTHER_ROOM, Place, QUEUE, ROOM};
+use super::place::{Fixture, OTHER_ROOM, QUEUE, ROOM};
 
 pub struct Case {
     pub name: &'static str,
@@ -37,7 +37,7 @@ enum Outcome {
 }
 
 impl Case {
-    pub async fn run(self, _: &Place) -> Result<()> {
+    pub async fn run(self, _: &Fixture) -> Result<()> {
         let mut session = match self.client.open().await {
             Ok(session) => session,
             Err(status) => {
@@ -76,7 +76,7 @@ async fn goes_on(session: &mut RawSession) -> Result<()> {
     Ok(())
 }
 
-pub fn table(place: &Place) -> Vec<Case> {
+pub fn table(place: &Fixture) -> Vec<Case> {
     let mut all = Vec::new();
     all.extend(openings(place));
     all.extend(orders(place));
@@ -96,7 +96,7 @@ pub fn table(place: &Place) -> Vec<Case> {
     all
 }
 
-fn openings(place: &Place) -> Vec<Case> {
+fn openings(place: &Fixture) -> Vec<Case> {
     let client = || place.admin.clone();
     let ends = |name, frames, expected| Case { name, client: client(), frames, outcome: Outcome::Ends(expected) };
     let no_hello = || refused(Code::FailedPrecondition, Reason::HelloExpected);
@@ -135,7 +135,7 @@ fn openings(place: &Place) -> Vec<Case> {
     ]
 }
 
-fn orders(place: &Place) -> Vec<Case> {
+fn orders(place: &Fixture) -> Vec<Case> {
     let ends = |name, frames, expected| ends(place, name, frames, expected);
     let read = |sequence| frame(sequence, Body::GetRoom(GetRoomRequest { name: ROOM.into(), ..Default::default() }));
     let sequence = |sequence: u64, last: u64| {
@@ -150,7 +150,7 @@ fn orders(place: &Place) -> Vec<Case> {
     ]
 }
 
-fn malformed(place: &Place) -> Vec<Case> {
+fn malformed(place: &Fixture) -> Vec<Case> {
     let malformed = || refused(Code::InvalidArgument, Reason::Malformed);
     let ends = |name, bytes: Vec<u8>| ends(place, name, vec![bytes.into()], malformed());
     let ping = ClientFrame { body: Some(Body::Ping(Ping {})), ..Default::default() }.encode_to_vec();
@@ -168,7 +168,7 @@ fn malformed(place: &Place) -> Vec<Case> {
     ]
 }
 
-fn requests(place: &Place) -> Vec<Case> {
+fn requests(place: &Fixture) -> Vec<Case> {
     let answers = |name, body, expected| answers(place, name, frame(1, body), expected);
     let other = || refused(Code::InvalidArgument, Reason::OtherRoom);
     let there = "rooms/elsewhere/queues/jobs";
@@ -230,7 +230,7 @@ fn requests(place: &Place) -> Vec<Case> {
     ]
 }
 
-fn scopes(place: &Place) -> Vec<Case> {
+fn scopes(place: &Fixture) -> Vec<Case> {
     // Allow reading the room, to check that the session continues.
     let rights = Rights { rooms: RoomRights { read: true, ..Default::default() }, ..Default::default() };
     let token = place.token("guest", OpenRooms::All, rights).expect("a token is made");
@@ -259,13 +259,13 @@ fn scopes(place: &Place) -> Vec<Case> {
 }
 
 /// Builds a case in which these frames, sent after `Hello`, end the session's stream.
-fn ends(place: &Place, name: &'static str, mut frames: Vec<Bytes>, expected: Expected) -> Case {
+fn ends(place: &Fixture, name: &'static str, mut frames: Vec<Bytes>, expected: Expected) -> Case {
     frames.insert(0, hello(ROOM));
     Case { name, client: place.admin.clone(), frames, outcome: Outcome::Ends(expected) }
 }
 
 /// Builds a case in which this frame, sent after `Hello`, gets an error status.
-fn answers(place: &Place, name: &'static str, frame: Bytes, expected: Expected) -> Case {
+fn answers(place: &Fixture, name: &'static str, frame: Bytes, expected: Expected) -> Case {
     Case { name, client: place.admin.clone(), frames: vec![hello(ROOM), frame], outcome: Outcome::Answers(expected) }
 }
 

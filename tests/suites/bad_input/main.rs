@@ -23,7 +23,7 @@ use conclave_tests::cluster::Cluster;
 
 use bystander::Bystander;
 use companion::Companions;
-use place::{AUDIENCE, Place};
+use place::{AUDIENCE, Fixture};
 
 /// Timeout of one case. The slowest case sends 8,000 updates, each refused after a check against the document.
 const CASE_WITHIN: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ async fn bad_input_gets_an_error_and_other_clients_are_unaffected() -> Result<()
 async fn run() -> Result<()> {
     let mut cluster = Cluster::start_with(3, 4, &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE)]).await?;
     cluster.reach_latest_level().await?;
-    let place = Place::prepare(&cluster).await?;
+    let place = Fixture::prepare(&cluster).await?;
     let bystander = Bystander::start(&cluster).await?;
     let companions = Companions::start(&cluster).await?;
 

@@ -29,7 +29,7 @@ pub const AUDIENCE: &str = "studio";
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-pub struct Place {
+pub struct Fixture {
     /// Client connected to the gateway, without a token.
     pub raw: RawClient,
     /// Client connected directly to a host, bypassing the gateway.
@@ -64,8 +64,8 @@ fn resident_bytes(process: u32) -> Result<u64> {
     Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? << 10)
 }
 
-impl Place {
-    pub async fn prepare(cluster: &Cluster) -> Result<Place> {
+impl Fixture {
+    pub async fn prepare(cluster: &Cluster) -> Result<Fixture> {
         let client = cluster.client_with_room("admin", "here").await?;
         cluster.client_with_room("admin", "elsewhere").await?;
         let items = vec![NewItem { body: "kept".into(), ..Default::default() }];
@@ -87,7 +87,7 @@ impl Place {
             gateway: cluster.gateway_pid().context("no gateway")?,
             hosts: (0..cluster.hosts()).filter_map(|host| cluster.host_pid(host)).collect(),
         };
-        Ok(Place { raw, host, admin, client, key, gateway_address, host_address, processes })
+        Ok(Fixture { raw, host, admin, client, key, gateway_address, host_address, processes })
     }
 
     /// Returns a client on the shared gateway connection, with a valid token for these permissions.
@@ -132,7 +132,7 @@ impl Place {
     }
 
     /// Returns a validly signed token in which `claims` override the normal claims.
-    pub fn token_saying(&self, claims: Value) -> Result<String> {
+    pub fn token_with_claims(&self, claims: Value) -> Result<String> {
         let mut all = json!({
             "name": "admin",
             "sub": self.key.project.as_str(),

@@ -30,11 +30,11 @@ use tonic::Code;
 
 use super::calls::{ack, receive, send};
 use super::expected::{invalid, refused};
-use super::place::{AUDIENCE, OTHER_ROOM, Place, ROOM, make_room};
+use super::place::{AUDIENCE, Fixture, OTHER_ROOM, ROOM, make_room};
 
-type Story<'a> = Pin<Box<dyn Future<Output = Result<()>> + 'a>>;
+type Scenario<'a> = Pin<Box<dyn Future<Output = Result<()>> + 'a>>;
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     let mut all = of_sessions(place);
     all.extend(poison::all(place));
     all.extend(tampering::all(place));
@@ -45,7 +45,7 @@ pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
     all
 }
 
-fn of_sessions(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+fn of_sessions(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("a late acknowledgement", Box::pin(late_acknowledgement(place))),
         ("one foreign delivery among good ones", Box::pin(one_foreign_delivery(place))),
@@ -57,18 +57,18 @@ fn of_sessions(place: &Place) -> Vec<(&'static str, Story<'_>)> {
         ("more frames than the window", Box::pin(more_frames_than_the_window(place))),
         ("more bytes than the window", Box::pin(more_bytes_than_the_window(place))),
         ("a room deleted under its session", Box::pin(room_deleted_under_its_session(place))),
-        ("frames behind one that ended the stream", Box::pin(frames_behind_a_fatal_one(place))),
+        ("frames behind one that ended the stream", Box::pin(frames_after_a_fatal_frame(place))),
         ("an update after another one", Box::pin(update_after_another(place))),
         ("a resume token of a room that was there", Box::pin(resume_token_of_a_former_room(place))),
-        ("numbers at their ends", Box::pin(numbers_at_their_ends(place))),
+        ("numbers at their ends", Box::pin(maximum_sequence_numbers(place))),
         ("acknowledging what was never sent", Box::pin(acknowledging_what_was_never_sent(place))),
-        ("deadlines at their ends", Box::pin(deadlines_at_their_ends(place))),
+        ("deadlines at their ends", Box::pin(extreme_deadlines(place))),
         ("a token for this cluster and another", Box::pin(token_for_two_clusters(place))),
         ("bytes that are no HTTP", Box::pin(bytes_that_are_no_http(place))),
     ]
 }
 
-async fn late_acknowledgement(place: &Place) -> Result<()> {
+async fn late_acknowledgement(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/late";
     place.client.send_items(send(queue, 1)).await?;
     let lease = Some(Duration { seconds: 1, nanos: 0 });
@@ -90,7 +90,7 @@ async fn late_acknowledgement(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn one_foreign_delivery(place: &Place) -> Result<()> {
+async fn one_foreign_delivery(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/foreign";
     place.client.send_items(send(queue, 2)).await?;
     place.client.receive_items(receive(queue)).await?;
@@ -102,7 +102,7 @@ async fn one_foreign_delivery(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn request_id_for_two_requests(place: &Place) -> Result<()> {
+async fn request_id_for_two_requests(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/repeated";
     let request = SendItemsRequest { request_id: "only-once".into(), ..send(queue, 1) };
     let first = place.client.send_items(request.clone()).await?;
@@ -113,7 +113,7 @@ async fn request_id_for_two_requests(place: &Place) -> Result<()> {
     invalid("request_id").check(&error)
 }
 
-async fn two_attachments(place: &Place) -> Result<()> {
+async fn two_attachments(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/attached";
     let (mut older, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     older.ask(1, Body::SendItems(send(queue, 1)));
@@ -138,7 +138,7 @@ async fn two_attachments(place: &Place) -> Result<()> {
 }
 
 /// A client that missed its `Welcome` reconnects with its previous resume token. The abandoned stream ends.
-async fn attached_again_with_the_same_token(place: &Place) -> Result<()> {
+async fn attached_again_with_the_same_token(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/unwelcome";
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send(queue, 1)));
@@ -153,7 +153,7 @@ async fn attached_again_with_the_same_token(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn resume_token_of_another_room(place: &Place) -> Result<()> {
+async fn resume_token_of_another_room(place: &Fixture) -> Result<()> {
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send("rooms/here/queues/other", 1)));
     served(&mut session, 1).await?;
@@ -162,7 +162,7 @@ async fn resume_token_of_another_room(place: &Place) -> Result<()> {
     still_there(&mut session).await
 }
 
-async fn resume_token_of_another_participant(place: &Place) -> Result<()> {
+async fn resume_token_of_another_participant(place: &Fixture) -> Result<()> {
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send("rooms/here/queues/other", 1)));
     served(&mut session, 1).await?;
@@ -172,7 +172,7 @@ async fn resume_token_of_another_participant(place: &Place) -> Result<()> {
     still_there(&mut session).await
 }
 
-async fn more_frames_than_the_window(place: &Place) -> Result<()> {
+async fn more_frames_than_the_window(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/window";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let last = MAX_UNACKNOWLEDGED_FRAMES as u64;
@@ -188,7 +188,7 @@ async fn more_frames_than_the_window(place: &Place) -> Result<()> {
     served(&mut session, last + 2).await
 }
 
-async fn more_bytes_than_the_window(place: &Place) -> Result<()> {
+async fn more_bytes_than_the_window(place: &Fixture) -> Result<()> {
     let item = NewItem { body: vec![0; MAX_ITEM_BYTES].into(), ..Default::default() };
     let send = SendItemsRequest { parent: "rooms/here/queues/heavy".into(), items: vec![item], ..Default::default() };
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -205,7 +205,7 @@ async fn more_bytes_than_the_window(place: &Place) -> Result<()> {
     served(&mut session, fit + 2).await
 }
 
-async fn room_deleted_under_its_session(place: &Place) -> Result<()> {
+async fn room_deleted_under_its_session(place: &Fixture) -> Result<()> {
     let room = "rooms/short-lived";
     make_room(&place.client, room).await?;
     let (mut session, _) = place.admin.attach(hello(room, &[])).await?;
@@ -219,7 +219,7 @@ async fn room_deleted_under_its_session(place: &Place) -> Result<()> {
 }
 
 /// A resume token is invalid after its room was deleted and recreated under the same name.
-async fn resume_token_of_a_former_room(place: &Place) -> Result<()> {
+async fn resume_token_of_a_former_room(place: &Fixture) -> Result<()> {
     let room = "rooms/rebuilt";
     make_room(&place.client, room).await?;
     let (mut session, welcome) = place.admin.attach(hello(room, &[])).await?;
@@ -232,7 +232,7 @@ async fn resume_token_of_a_former_room(place: &Place) -> Result<()> {
 }
 
 /// Maximum sequence numbers work: no arithmetic on them overflows, in the host or in the state machine.
-async fn numbers_at_their_ends(place: &Place) -> Result<()> {
+async fn maximum_sequence_numbers(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/ends";
     let sent_sequence = u64::MAX;
     let (mut session, welcome) = place.admin.attach(Hello { sent_sequence, ..hello(ROOM, &[]) }).await?;
@@ -255,7 +255,7 @@ async fn numbers_at_their_ends(place: &Place) -> Result<()> {
 }
 
 /// A client that acknowledges replies which were never sent gets an error, and affects only its own session.
-async fn acknowledging_what_was_never_sent(place: &Place) -> Result<()> {
+async fn acknowledging_what_was_never_sent(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/never";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     acknowledging(&mut session, 1, u64::MAX, Body::SendItems(send(queue, 1)));
@@ -266,7 +266,7 @@ async fn acknowledging_what_was_never_sent(place: &Place) -> Result<()> {
     refused(Code::NotFound, Reason::QueueNotFound).check(&error)
 }
 
-async fn deadlines_at_their_ends(place: &Place) -> Result<()> {
+async fn extreme_deadlines(place: &Fixture) -> Result<()> {
     let get = || {
         let request = GetRoomRequest { name: ROOM.into(), ..Default::default() };
         vec![bytes::Bytes::from(request.encode_to_vec())]
@@ -283,7 +283,7 @@ async fn deadlines_at_their_ends(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn frames_behind_a_fatal_one(place: &Place) -> Result<()> {
+async fn frames_after_a_fatal_frame(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/behind";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send(queue, 1)));
@@ -295,7 +295,7 @@ async fn frames_behind_a_fatal_one(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn update_after_another(place: &Place) -> Result<()> {
+async fn update_after_another(place: &Fixture) -> Result<()> {
     let room = "rooms/contested";
     make_room(&place.client, room).await?;
     let get = GetRoomRequest { name: room.into(), ..Default::default() };
@@ -315,15 +315,15 @@ async fn update_after_another(place: &Place) -> Result<()> {
 }
 
 /// A token with several audiences is accepted if one of them is this cluster.
-async fn token_for_two_clusters(place: &Place) -> Result<()> {
-    let client = place.raw.with_token(&place.token_saying(json!({"aud": ["office", AUDIENCE]}))?)?;
+async fn token_for_two_clusters(place: &Fixture) -> Result<()> {
+    let client = place.raw.with_token(&place.token_with_claims(json!({"aud": ["office", AUDIENCE]}))?)?;
     let request = GetRoomRequest { name: ROOM.into(), ..Default::default() };
     client.call("RoomService/GetRoom", vec![request.encode_to_vec().into()]).await?;
     Ok(())
 }
 
 /// The gateway and the host both just close a connection that sends invalid HTTP.
-async fn bytes_that_are_no_http(place: &Place) -> Result<()> {
+async fn bytes_that_are_no_http(place: &Fixture) -> Result<()> {
     for address in [&place.gateway_address, &place.host_address] {
         let noise: Vec<u8> = (0..4_096_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for bytes in
@@ -365,16 +365,16 @@ fn acknowledging(session: &mut RawSession, sequence: u64, acknowledged: u64, bod
     session.ask(sequence, body);
 }
 
-async fn results(place: &Place, request: AckDeliveriesRequest) -> Result<Vec<AckResult>> {
+async fn results(place: &Fixture, request: AckDeliveriesRequest) -> Result<Vec<AckResult>> {
     Ok(place.client.ack_deliveries(request).await?.results().collect())
 }
 
-async fn ready(place: &Place, queue: &str) -> Result<u64> {
+async fn ready(place: &Fixture, queue: &str) -> Result<u64> {
     let request = GetQueueRequest { name: queue.into(), ..Default::default() };
     Ok(place.client.get_queue(request).await?.queue.context("no queue")?.ready_count)
 }
 
-async fn leased(place: &Place, queue: &str) -> Result<u64> {
+async fn leased(place: &Fixture, queue: &str) -> Result<u64> {
     let request = GetQueueRequest { name: queue.into(), ..Default::default() };
     Ok(place.client.get_queue(request).await?.queue.context("no queue")?.leased_count)
 }

@@ -23,7 +23,7 @@ pub const ALL: [(&str, Falsify); 18] = [
     ("an item is lost", lose_item),
     ("an old lease is accepted", accept_twice),
     ("a dead letter is lost", lose_dead_letter),
-    ("an acknowledged item is dead", bury_acknowledged),
+    ("an acknowledged item is dead", dead_letter_acked_item),
     ("an item is tried too often", try_too_often),
     ("two items of a group are out at once", group_all),
     ("an item comes before its time", delay_all),
@@ -129,7 +129,7 @@ fn lose_dead_letter(history: &mut History) -> Option<()> {
     letters.into_iter().find_map(Vec::pop).map(|_| ())
 }
 
-fn bury_acknowledged(history: &mut History) -> Option<()> {
+fn dead_letter_acked_item(history: &mut History) -> Option<()> {
     let (room, of, delivery) = acknowledged(history)?;
     let Delivery { item, attempt: attempts } = delivery;
     let queue = history.queues.get(usize::from(of))?.name.clone();

@@ -1,14 +1,14 @@
 //! Tests that all editors of a document converge to the same text, and that text reported as synced is durable.
 
 use anyhow::{Result, ensure};
-use conclave_tests::node::{Editor, Opening, Protocol};
+use conclave_tests::node::{Editor, EditorOptions, Protocol};
 use conclave_workload::dice::seed_of_run;
 use conclave_workload::patience::eventually;
 use futures::future::try_join;
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use crate::scene::{Scene, holds_exactly, play, words};
+use crate::scene::{Fixture, holds_exactly, play, words};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Number of words that each concurrent writer types.
@@ -31,7 +31,7 @@ async fn type_at_start(editor: &mut Editor, words: &[String]) -> Result<()> {
 }
 
 /// Two editors and a gRPC client write to one document concurrently, and the editors see each other's awareness state.
-async fn all_converge(scene: &Scene, protocol: Protocol) -> Result<()> {
+async fn all_converge(scene: &Fixture, protocol: Protocol) -> Result<()> {
     let document = "notes/café 1";
     let mut ada = scene.editor(protocol, document).await?;
     let mut bob = scene.editor(protocol, document).await?;
@@ -51,19 +51,19 @@ async fn all_converge(scene: &Scene, protocol: Protocol) -> Result<()> {
 
     ada.show(json!({"user": {"name": "Ada"}})).await?;
     let (ada_is, shown) = (seen.client, json!({"user": {"name": "Ada"}}));
-    bob.until("ada", |state| state.shown_by(ada_is) == Some(&shown)).await?;
+    bob.until("ada", |state| state.awareness_of(ada_is) == Some(&shown)).await?;
     let mut late = scene.editor(protocol, document).await?;
-    late.until("ada, who was there before", |state| state.shown_by(ada_is) == Some(&shown)).await?;
+    late.until("ada, who was there before", |state| state.awareness_of(ada_is) == Some(&shown)).await?;
     ada.end().await?;
-    bob.until("ada is gone", |state| state.shown_by(ada_is).is_none()).await?;
-    late.until("ada is gone", |state| state.shown_by(ada_is).is_none()).await?;
+    bob.until("ada is gone", |state| state.awareness_of(ada_is).is_none()).await?;
+    late.until("ada is gone", |state| state.awareness_of(ada_is).is_none()).await?;
 
     // A killed editor cannot clear its awareness state, so the server must do it.
     late.show(json!({"user": {"name": "Eve"}})).await?;
     let late_is = late.read().await?.client;
-    bob.until("the late one", |state| state.shown_by(late_is).is_some()).await?;
+    bob.until("the late one", |state| state.awareness_of(late_is).is_some()).await?;
     drop(late);
-    bob.until("the late one is gone", |state| state.shown_by(late_is).is_none()).await?;
+    bob.until("the late one is gone", |state| state.awareness_of(late_is).is_none()).await?;
     bob.end().await
 }
 
@@ -125,7 +125,7 @@ async fn random_edits_through_two_gateways_converge() {
         let mut editors = Vec::new();
         for gateway in [&scene.gateway, &second.address] {
             for protocol in Protocol::ALL {
-                editors.push(scene.kit.open(Opening { gateway, ..scene.opening(protocol, document) })?);
+                editors.push(scene.kit.open(EditorOptions { gateway, ..scene.opening(protocol, document) })?);
             }
         }
         for editor in &mut editors {

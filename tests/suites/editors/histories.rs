@@ -18,7 +18,7 @@ use conclave_workload::dice::seed_of_run;
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
-use crate::scene::{ROOM, Scene, name_of, play};
+use crate::scene::{Fixture, ROOM, name_of, play};
 
 const PROGRAM: &str = include_str!("../../editors/histories.mjs");
 /// Environment variable with the test's duration in seconds. Default: [`DEFAULT_SECONDS`].
@@ -51,7 +51,7 @@ impl History {
     }
 
     /// Plays the history on a new document, then checks that a gRPC client can read the document.
-    async fn play(&self, scene: &Scene) -> Result<()> {
+    async fn play(&self, scene: &Fixture) -> Result<()> {
         let editors: String = self.editors.iter().map(ToString::to_string).collect();
         let document = format!("histories/{}-{}-{editors}", self.seed, self.steps);
         let history = json!({
@@ -80,7 +80,7 @@ impl History {
 }
 
 /// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
-async fn play_for(time: Duration, seed: &mut u32, scene: &Scene) -> Result<()> {
+async fn play_for(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
     // Wait for the latest feature level, because editors hold back large pictures until then.
     scene.cluster.lock().await.reach_latest_level().await?;
@@ -98,7 +98,7 @@ async fn play_for(time: Duration, seed: &mut u32, scene: &Scene) -> Result<()> {
 }
 
 /// Shrinks a failing history, and returns the error of the smallest one that still fails.
-async fn smallest(mut failing: History, mut failure: Error, scene: &Scene) -> Error {
+async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> Error {
     let shrinking = async {
         let mut passing = 0_usize;
         while failing.steps - passing > 1 {

@@ -7,7 +7,7 @@ use conclave_tests::node::{Editor, Protocol, State};
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-use crate::scene::{Scene, name_of, play};
+use crate::scene::{Fixture, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Size of each filler text. With its encoding overhead, it divides the document size limit.
@@ -17,7 +17,7 @@ const UNREAD_BYTES: usize = 16 << 20;
 const PASTE_BYTES: usize = 256 << 10;
 const FLOOD: u32 = 20_000;
 
-async fn two_editors(scene: &Scene, protocol: Protocol, document: &str) -> Result<[Editor; 2]> {
+async fn two_editors(scene: &Fixture, protocol: Protocol, document: &str) -> Result<[Editor; 2]> {
     Ok([scene.editor(protocol, document).await?, scene.editor(protocol, document).await?])
 }
 
@@ -99,7 +99,7 @@ async fn an_editor_that_never_reads_does_not_block_others() {
             for _ in 0..UNREAD_BYTES / PASTE_BYTES {
                 writer.append(&paste).await?;
             }
-            reader.until_looks("all that is pasted", |look| look.length == UNREAD_BYTES).await?;
+            reader.until_status("all that is pasted", |look| look.length == UNREAD_BYTES).await?;
             let told = lazy.look().await?;
             ensure!(told.length < UNREAD_BYTES, "it did read");
         }
@@ -118,7 +118,7 @@ async fn after_an_awareness_flood_other_editors_see_the_newest_state() {
             ada.flood(FLOOD).await?;
             ada.append("typed behind it").await?;
             let has_all = |state: &State| {
-                let newest = state.shown_by(ada_is).is_some_and(|shown| shown["time"] == FLOOD);
+                let newest = state.awareness_of(ada_is).is_some_and(|shown| shown["time"] == FLOOD);
                 newest && state.text == "typed behind it"
             };
             bob.until("the newest, and the text", has_all).await?;

@@ -8,7 +8,7 @@ use conclave_tests::node::Protocol;
 use conclave_tests::trace::{self, ConcurrentTrace};
 use conclave_workload::patience::eventually;
 
-use crate::scene::{Scene, play};
+use crate::scene::{Fixture, play};
 
 /// Number of generated edits per document when the recorded traces are not available.
 const STAND_IN_EDITS: usize = 20_000;
@@ -26,7 +26,7 @@ async fn recorded_documents_are_imported_whole() {
     .await;
 }
 
-async fn import(scene: &Scene, paper: &str, protocol: Protocol, typed: ConcurrentTrace) -> Result<()> {
+async fn import(scene: &Fixture, paper: &str, protocol: Protocol, typed: ConcurrentTrace) -> Result<()> {
     let document = typed_offline(&typed)?;
     let folder = tempfile::tempdir()?;
     let state = folder.path().join(paper);

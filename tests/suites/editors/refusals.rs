@@ -3,13 +3,13 @@
 use anyhow::{Context, Result, ensure};
 use conclave_auth::{Rights, TokenKey};
 use conclave_proto::v1::{DeleteDocumentRequest, EditTextRequest, RenameDocumentRequest, TextEdit};
-use conclave_tests::node::{Editor, Opening, Protocol};
+use conclave_tests::node::{Editor, EditorOptions, Protocol};
 use conclave_types::{FeatureLevel, Timestamp};
 use conclave_workload::news::ROOT;
 use conclave_workload::patience::eventually;
 use futures::future::try_join_all;
 
-use crate::scene::{HOUR, Scene, holds_exactly, minted, name_of, now, one_path, play};
+use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, one_path, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Waits until an editor is refused access to its document. With y-websocket, the socket is closed with `code`. With
@@ -49,19 +49,19 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
                 Hocuspocus => "notes/../a",
             };
             let mut cases = vec![
-                ("no token", 4401, Opening { token: "", ..proper }),
-                ("a token that is none", 4401, Opening { token: "nonsense", ..proper }),
-                ("a forged token", 4401, Opening { token: &forged, ..proper }),
-                ("an expired token", 4401, Opening { token: &expired, ..proper }),
-                ("a token for another path", 4403, Opening { token: &elsewhere, ..proper }),
-                ("a room that is not there", 4404, Opening { room: "nowhere", ..proper }),
-                ("a name that no room has", 4400, Opening { room: "No-Room", ..proper }),
-                ("a document that a reader cannot make", 4404, Opening { token: &reader, ..proper }),
-                ("a path that goes up", 4400, Opening { document: untidy, ..proper }),
-                ("a path with an empty segment", 4400, Opening { document: "notes//a", ..proper }),
+                ("no token", 4401, EditorOptions { token: "", ..proper }),
+                ("a token that is none", 4401, EditorOptions { token: "nonsense", ..proper }),
+                ("a forged token", 4401, EditorOptions { token: &forged, ..proper }),
+                ("an expired token", 4401, EditorOptions { token: &expired, ..proper }),
+                ("a token for another path", 4403, EditorOptions { token: &elsewhere, ..proper }),
+                ("a room that is not there", 4404, EditorOptions { room: "nowhere", ..proper }),
+                ("a name that no room has", 4400, EditorOptions { room: "No-Room", ..proper }),
+                ("a document that a reader cannot make", 4404, EditorOptions { token: &reader, ..proper }),
+                ("a path that goes up", 4400, EditorOptions { document: untidy, ..proper }),
+                ("a path with an empty segment", 4400, EditorOptions { document: "notes//a", ..proper }),
             ];
             if protocol == YWebsocket {
-                cases.push(("a document not to be made", 4404, Opening { create: Some(false), ..proper }));
+                cases.push(("a document not to be made", 4404, EditorOptions { create: Some(false), ..proper }));
             }
             // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
             let refused = cases.into_iter().map(|(what, code, opening)| async move {
@@ -85,7 +85,7 @@ async fn a_read_only_editor_cannot_change_the_document() {
             let document = format!("notes/read-{}", protocol.name());
             let mut writer = scene.editor(protocol, &document).await?;
             writer.append("kept;").await?;
-            let opening = Opening { token: &reading, ..scene.opening(protocol, &document) };
+            let opening = EditorOptions { token: &reading, ..scene.opening(protocol, &document) };
             let mut reader = scene.kit.open(opening)?;
             if protocol == Hocuspocus {
                 ensure!(reader.event("authenticated").await?["scope"] == "readonly", "another scope");
@@ -163,7 +163,7 @@ async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
     .await;
 }
 
-async fn comes_back_too_late(scene: &Scene, protocol: Protocol, meanwhile: Meanwhile) -> Result<()> {
+async fn comes_back_too_late(scene: &Fixture, protocol: Protocol, meanwhile: Meanwhile) -> Result<()> {
     let document = format!("notes/{meanwhile:?}-{}", protocol.name());
     let elsewhere = format!("{document}-elsewhere");
     let mut editor = scene.editor(protocol, &document).await?;
@@ -207,7 +207,7 @@ async fn comes_back_too_late(scene: &Scene, protocol: Protocol, meanwhile: Meanw
     Ok(())
 }
 
-async fn append_as_program(scene: &Scene, document: &str, text: &str) -> Result<()> {
+async fn append_as_program(scene: &Fixture, document: &str, text: &str) -> Result<()> {
     let edits = vec![TextEdit { insert: text.into(), ..Default::default() }];
     let request = EditTextRequest { name: name_of(document), root: ROOT.into(), edits, ..Default::default() };
     scene.client.edit_text(request).await?;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_auth::Rights;
-use conclave_tests::node::{Editor, Opening, Protocol, Release, State};
+use conclave_tests::node::{Editor, EditorOptions, Protocol, Release, State};
 use conclave_types::Timestamp;
 use conclave_workload::patience::eventually;
 use futures::future::{try_join, try_join_all};
 use serde_json::json;
 
-use crate::scene::{HOUR, Scene, holds_exactly, minted, now, play};
+use crate::scene::{Fixture, HOUR, holds_exactly, minted, now, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Idle time that an editor must survive. Providers reconnect after 30 s without a message, which they check every 3 s.
@@ -27,7 +27,7 @@ const PORTRAIT_BYTES: usize = 6 << 10;
 const POSTER_BYTES: usize = 100 << 10;
 
 /// All releases edit one document, see each other's awareness state, lose their connections and reconnect.
-async fn edit_together(scene: &Scene) -> Result<()> {
+async fn edit_together(scene: &Fixture) -> Result<()> {
     let document = "notes/together";
     let opened = scene.releases().into_iter().map(|release: Release| async move {
         let mut editor = scene.kit.open_release(release, scene.opening(release.protocol, document), &[])?;
@@ -90,7 +90,7 @@ fn is_seen(state: &State, name: &str, portrait: usize) -> bool {
 }
 
 /// Each release stays connected to an idle document, and its edit after the idle time is stored.
-async fn stay_in_quiet_rooms(scene: &Scene) -> Result<()> {
+async fn stay_in_quiet_rooms(scene: &Fixture) -> Result<()> {
     let staying = scene.releases().into_iter().enumerate().map(|(number, release)| async move {
         let document = format!("notes/quiet-{number}");
         // Only Hocuspocus has a token callback. The pycrdt program takes no options, and y-websocket puts its token in
@@ -127,7 +127,7 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
         let ending = &minted(&scene.key, Rights::admin(), ends_soon)?;
         let returning = Release::ALL.into_iter().enumerate().map(|(number, release)| async move {
             let document = format!("notes/renewed-{number}");
-            let opening = Opening { token: ending, ..scene.opening(release.protocol, &document) };
+            let opening = EditorOptions { token: ending, ..scene.opening(release.protocol, &document) };
             let mut editor = scene.kit.open_release(release, opening, &["--renewed", &scene.token])?;
             editor.event("synced").await?;
             editor.event("closed").await?;
@@ -151,7 +151,7 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
 async fn a_refused_editor_does_not_reconnect_in_a_storm() {
     play("a_refused_editor_does_not_reconnect_in_a_storm", async |scene| {
         let refused = Release::ALL.into_iter().map(|release| async move {
-            let opening = Opening { token: "nonsense", ..scene.opening(release.protocol, "notes/refused") };
+            let opening = EditorOptions { token: "nonsense", ..scene.opening(release.protocol, "notes/refused") };
             let mut editor = scene.kit.open_release(release, opening, &[])?;
             editor.event("denied").await?;
             if release.protocol == YWebsocket {

@@ -11,7 +11,7 @@ use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, ListDocumentsRequest, OpenDocumentRequest, PushUpdateRequest};
 use conclave_tests::alone::with_cluster;
 use conclave_tests::cluster::Cluster;
-use conclave_tests::node::{Editor, Kit, Opening, Protocol, Release, say_skipped};
+use conclave_tests::node::{Editor, EditorOptions, Kit, Protocol, Release, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_types::{Timestamp, YjsClient};
 use conclave_workload::news::{Assembly, News, ROOT, described_text, news};
@@ -24,7 +24,7 @@ pub const TEST_WITHIN: Duration = Duration::from_secs(150);
 pub const HOUR: Duration = Duration::from_secs(3_600);
 
 /// A cluster with a room, and the addresses and credentials that editors and gRPC clients need.
-pub struct Scene {
+pub struct Fixture {
     pub kit: Kit,
     pub cluster: Arc<Mutex<Cluster>>,
     pub gateway: String,
@@ -35,13 +35,13 @@ pub struct Scene {
 }
 
 /// Runs one test on a new cluster. `name` is the name of the calling function.
-pub async fn play(name: &str, test: impl AsyncFnOnce(&Scene) -> Result<()>) {
+pub async fn play(name: &str, test: impl AsyncFnOnce(&Fixture) -> Result<()>) {
     let kit = match Kit::find() {
         Ok(kit) => kit,
-        Err(lack) => return say_skipped(name, &lack),
+        Err(lack) => return report_skipped(name, &lack),
     };
     with_cluster(|cluster| async move {
-        let scene = Scene::open(kit, cluster).await?;
+        let scene = Fixture::open(kit, cluster).await?;
         timeout(TEST_WITHIN, test(&scene)).await.context("the test took too long")??;
         let panics = scene.cluster.lock().await.panics();
         ensure!(panics.is_empty(), "{panics:?}");
@@ -50,8 +50,8 @@ pub async fn play(name: &str, test: impl AsyncFnOnce(&Scene) -> Result<()>) {
     .await;
 }
 
-impl Scene {
-    async fn open(kit: Kit, cluster: Arc<Mutex<Cluster>>) -> Result<Scene> {
+impl Fixture {
+    async fn open(kit: Kit, cluster: Arc<Mutex<Cluster>>) -> Result<Fixture> {
         let (client, table, gateway) = {
             let cluster = cluster.lock().await;
             (cluster.client_with_room("program", ROOM).await?, cluster.table().await?, cluster.address())
@@ -60,16 +60,16 @@ impl Scene {
         let (kid, secret) = (key.kid.as_str().to_owned(), key.secret.bytes().into());
         let key = TokenKey { kid, project: key.project.clone(), secret };
         let token = minted(&key, Rights::admin(), now()?)?;
-        Ok(Scene { kit, cluster, gateway, client, key, token })
+        Ok(Fixture { kit, cluster, gateway, client, key, token })
     }
 
-    pub fn opening<'a>(&'a self, protocol: Protocol, document: &'a str) -> Opening<'a> {
-        Opening { protocol, gateway: &self.gateway, room: ROOM, document, token: &self.token, create: None }
+    pub fn opening<'a>(&'a self, protocol: Protocol, document: &'a str) -> EditorOptions<'a> {
+        EditorOptions { protocol, gateway: &self.gateway, room: ROOM, document, token: &self.token, create: None }
     }
 
     /// Returns the npm providers, plus pycrdt if it is installed. Without pycrdt, the test counts as skipped.
     pub fn protocols(&self) -> Vec<Protocol> {
-        let python = self.kit.python().inspect_err(|lack| say_skipped("pycrdt among the editors", lack));
+        let python = self.kit.python().inspect_err(|lack| report_skipped("pycrdt among the editors", lack));
         Protocol::ALL.into_iter().chain(python.is_ok().then_some(Protocol::Pycrdt)).collect()
     }
 

@@ -8,10 +8,10 @@ use conclave_client::Client;
 use conclave_proto::v1::{NewItem, ReceiveItemsRequest, SendItemsRequest};
 use conclave_tests::site::{Clocks, Disks, Layout, Wires};
 
-use super::scene::{HOSTS, MEND_WITHIN, SHARDS, Scene, play};
+use super::scene::{Fixture, HOSTS, RECOVER_WITHIN, SHARDS, run_test};
 
 const LAYOUT: Layout =
-    Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::OfTheirOwn };
+    Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::PerHost };
 
 const TWO_HOURS: i64 = 7_200;
 /// Lease duration, long enough to distinguish an early expiry from a punctual one.
@@ -25,31 +25,31 @@ const WAIT: Duration = Duration::from_secs(20);
 
 #[test]
 fn a_wall_clock_jump_does_not_change_lease_expiry() {
-    play("clocks::a_wall_clock_jump_does_not_change_lease_expiry", LAYOUT, async |scene| {
+    run_test("clocks::a_wall_clock_jump_does_not_change_lease_expiry", LAYOUT, async |scene| {
         let client = scene.site.cluster().client_with_room("consumer", "timed").await?;
         scene.evidence.require("a host lived in another time", 2);
         for seconds in [TWO_HOURS, -TWO_HOURS] {
             let host = scene.site.cluster().leader_of("timed").await?;
             let off = lease_over_a_jump(scene, &client, host, seconds).await?;
             scene.evidence.fact(format!("a lease over a jump to {seconds} s"), format!("{off:?} off"));
-            scene.flows().await?;
+            scene.check_writes_succeed().await?;
             // The timestamps of the host's shutdown log prove that its clock was shifted. It restarts with the shifted
             // clock too.
             scene.site.cluster_mut().stop_host(host).await?;
-            lived_at(&scene.site.cluster().host_log(host), seconds)?;
+            check_clock_offset(&scene.site.cluster().host_log(host), seconds)?;
             scene.evidence.saw("a host lived in another time");
             scene.site.start_host(host)?;
-            scene.site.become_whole(MEND_WITHIN).await?;
+            scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
             let off = lease_over_a_jump(scene, &client, host, 0).await?;
             scene.evidence.fact(format!("a lease over a jump back from {seconds} s"), format!("{off:?} off"));
-            scene.flows().await?;
+            scene.check_writes_succeed().await?;
         }
         Ok(())
     });
 }
 
 /// Fails unless the timestamp of the log's last line is about `seconds` away from the real time.
-fn lived_at(log: &str, seconds: i64) -> Result<()> {
+fn check_clock_offset(log: &str, seconds: i64) -> Result<()> {
     let line = log.lines().last().context("an empty log")?;
     let time =
         line.split_once('T').and_then(|(_, rest)| rest.get(..8)).with_context(|| format!("no time in {line}"))?;
@@ -64,7 +64,7 @@ fn lived_at(log: &str, seconds: i64) -> Result<()> {
 }
 
 /// Makes a host's clock jump during a lease, and returns the error of the lease's expiry time.
-async fn lease_over_a_jump(scene: &mut Scene, client: &Client, host: usize, to: i64) -> Result<Duration> {
+async fn lease_over_a_jump(scene: &mut Fixture, client: &Client, host: usize, to: i64) -> Result<Duration> {
     let queue = "rooms/timed/queues/jobs";
     let items = vec![NewItem { body: to.to_string().into(), ..Default::default() }];
     client.send_items(SendItemsRequest { parent: queue.into(), items, ..Default::default() }).await?;

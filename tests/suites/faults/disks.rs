@@ -9,7 +9,7 @@ use conclave_tests::site::damage::store;
 use conclave_tests::site::{Clocks, Disks, IMAGE_MIB, Layout, Wires};
 use conclave_workload::patience::eventually;
 
-use super::scene::{HOSTS, MEND_WITHIN, SHARDS, Scene, play};
+use super::scene::{Fixture, HOSTS, RECOVER_WITHIN, SHARDS, run_test};
 
 const LAYOUT: Layout = Layout {
     hosts: HOSTS,
@@ -30,14 +30,14 @@ const WATCHED_FOR: Duration = Duration::from_secs(3);
 
 #[test]
 fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
-    play("disks::a_host_whose_disk_fails_exits_and_acknowledges_nothing", LAYOUT, async |scene| {
+    run_test("disks::a_host_whose_disk_fails_exits_and_acknowledges_nothing", LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 3);
         let (_, leader) = scene.victim().await?;
         let before = store(scene.site.data(leader))?;
         scene.site.fail_disk(leader)?;
         scene.ends(leader, ENDS_WITHIN).await?;
-        scene.flows().await?;
-        mend(scene, &[leader]).await?;
+        scene.check_writes_succeed().await?;
+        repair_disks(scene, &[leader]).await?;
         ensure!(store(scene.site.data(leader))? == before, "an error of the disk condemned a whole store");
 
         // With a majority of disks failed, no new write can be synced on a quorum, so none may be acknowledged.
@@ -51,32 +51,32 @@ fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
         for host in both {
             scene.ends(host, ENDS_WITHIN).await?;
         }
-        mend(scene, &both).await
+        repair_disks(scene, &both).await
     });
 }
 
 #[test]
 fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
-    play("disks::a_host_with_a_full_disk_exits_and_recovers_once_space_is_free", LAYOUT, async |scene| {
+    run_test("disks::a_host_with_a_full_disk_exits_and_recovers_once_space_is_free", LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 1);
         let client = scene.site.cluster().client_with_room("stuffer", "stuffing").await?;
         let (_, leader) = scene.victim().await?;
         let before = store(scene.site.data(leader))?;
         scene.site.fill_disk(leader)?;
         used_up(scene, leader, &client).await?;
-        scene.flows().await?;
+        scene.check_writes_succeed().await?;
         // The host restarts repeatedly, and must not mistake the full disk for damage. Files that it deletes at startup
         // may free space for a while.
         used_up(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk(leader) }).await?;
-        scene.site.become_whole(MEND_WITHIN).await?;
+        scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
         ensure!(store(scene.site.data(leader))? == before, "a full disk condemned a whole store");
         Ok(())
     });
 }
 
 /// Writes until a host whose disk is nearly full has ended by itself.
-async fn used_up(scene: &mut Scene, host: usize, client: &Client) -> Result<()> {
+async fn used_up(scene: &mut Fixture, host: usize, client: &Client) -> Result<()> {
     tokio::select! {
         ended = scene.ends(host, USED_UP_WITHIN) => { ended?; }
         () = stuff(client) => {}
@@ -96,11 +96,11 @@ async fn stuff(client: &Client) {
 }
 
 /// Remounts the failed disks with their synced data, restarts the hosts, and waits until they have caught up.
-async fn mend(scene: &mut Scene, hosts: &[usize]) -> Result<()> {
+async fn repair_disks(scene: &mut Fixture, hosts: &[usize]) -> Result<()> {
     for host in hosts {
-        scene.site.mend_disk(*host)?;
+        scene.site.repair_disk(*host)?;
         scene.site.start_host(*host)?;
     }
-    scene.site.become_whole(MEND_WITHIN).await?;
-    scene.flows().await
+    scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
+    scene.check_writes_succeed().await
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use conclave_tests::site::{Clocks, Disks, Layout, Wires};
 
 use super::direct::Direct;
-use super::scene::{HOSTS, SHARDS, Scene, play};
+use super::scene::{Fixture, HOSTS, SHARDS, run_test};
 
 const LAYOUT: Layout =
     Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Namespaces, clocks: Clocks::Shared };
@@ -21,11 +21,11 @@ const DROPPED: &str = "packets dropped";
 
 #[test]
 fn writes_continue_when_the_leader_is_isolated() {
-    play("partitions::writes_continue_when_the_leader_is_isolated", LAYOUT, async |scene| {
+    run_test("partitions::writes_continue_when_the_leader_is_isolated", LAYOUT, async |scene| {
         let (room, leader) = scene.victim().await?;
         let began = Instant::now();
         scene.site.network()?.isolate(leader)?;
-        scene.flows().await?;
+        scene.check_writes_succeed().await?;
         ensure!(scene.site.cluster().leader_of(&room).await? != leader, "host {leader} cannot lead");
         hold(scene, began, leader).await
     });
@@ -33,14 +33,14 @@ fn writes_continue_when_the_leader_is_isolated() {
 
 #[test]
 fn a_leader_cut_off_from_its_peers_serves_no_stale_reads() {
-    play("partitions::a_leader_cut_off_from_its_peers_serves_no_stale_reads", LAYOUT, async |scene| {
+    run_test("partitions::a_leader_cut_off_from_its_peers_serves_no_stale_reads", LAYOUT, async |scene| {
         scene.evidence.require("question to the deposed leader", 10);
         let (room, leader) = scene.victim().await?;
         let direct = Direct::connect(scene.site.cluster(), leader).await?;
         ensure!(direct.revision(&room).await? > 0, "the leader does not answer");
         let began = Instant::now();
         scene.site.network()?.isolate_from_peers(leader)?;
-        scene.flows().await?;
+        scene.check_writes_succeed().await?;
         let mut turns = tokio::time::interval(ASK_EVERY);
         while began.elapsed() < CUT {
             turns.tick().await;
@@ -56,7 +56,7 @@ fn a_leader_cut_off_from_its_peers_serves_no_stale_reads() {
 
 #[test]
 fn a_leader_behind_a_one_way_partition_is_replaced() {
-    play("partitions::a_leader_behind_a_one_way_partition_is_replaced", LAYOUT, async |scene| {
+    run_test("partitions::a_leader_behind_a_one_way_partition_is_replaced", LAYOUT, async |scene| {
         for is_heard in [false, true] {
             let (_, leader) = scene.victim().await?;
             let began = Instant::now();
@@ -64,19 +64,19 @@ fn a_leader_behind_a_one_way_partition_is_replaced() {
                 let (from, to) = if is_heard { (peer, leader) } else { (leader, peer) };
                 scene.site.network()?.cut_one_way(from, to)?;
             }
-            scene.flows().await?;
+            scene.check_writes_succeed().await?;
             hold(scene, began, leader).await?;
-            scene.site.become_whole(super::scene::MEND_WITHIN).await?;
+            scene.site.wait_until_replicated(super::scene::RECOVER_WITHIN).await?;
         }
         Ok(())
     });
 }
 
 /// Keeps the partition for its full duration, checks that it dropped packets, and heals it.
-async fn hold(scene: &mut Scene, began: Instant, leader: usize) -> Result<()> {
+async fn hold(scene: &mut Fixture, began: Instant, leader: usize) -> Result<()> {
     // This sleep sets the duration of the fault. It does not wait for a condition.
     tokio::time::sleep(CUT.saturating_sub(began.elapsed())).await;
-    scene.flows().await?;
+    scene.check_writes_succeed().await?;
     let network = scene.site.network()?;
     let mut dropped = 0;
     for host in 0..HOSTS {

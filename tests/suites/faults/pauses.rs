@@ -7,7 +7,7 @@ use conclave_tests::site::Layout;
 use futures::future::join_all;
 
 use super::direct::Direct;
-use super::scene::{HOSTS, SHARDS, play};
+use super::scene::{HOSTS, SHARDS, run_test};
 
 /// Duration of the pause: more than five times the longest election timeout.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -17,14 +17,14 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_leader_that_was_paused_serves_no_stale_reads() {
-    play("pauses::a_leader_that_was_paused_serves_no_stale_reads", Layout::plain(HOSTS, SHARDS), async |scene| {
+    run_test("pauses::a_leader_that_was_paused_serves_no_stale_reads", Layout::plain(HOSTS, SHARDS), async |scene| {
         scene.evidence.require("read answered or refused by the deposed leader", READS as u64);
         let (room, leader) = scene.victim().await?;
         let direct = Direct::connect(scene.site.cluster(), leader).await?;
         ensure!(direct.revision(&room).await? > 0, "the leader does not answer");
         scene.site.cluster().pause_host(leader)?;
         let paused = Instant::now();
-        scene.flows().await?;
+        scene.check_writes_succeed().await?;
         ensure!(scene.site.cluster().leader_of(&room).await? != leader, "host {leader} cannot lead");
         // This sleep sets the duration of the fault. It does not wait for a condition.
         tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN};
 use conclave_tests::ledger::Ledger;
-use conclave_tests::site::supervision::Ending;
+use conclave_tests::site::supervision::HostExit;
 use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::patience::POLL;
 
@@ -14,11 +14,11 @@ pub const SHARDS: u16 = 4;
 const ROOMS: usize = 4;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for restarted or reconnected hosts to catch up.
-pub const MEND_WITHIN: Duration = Duration::from_secs(30);
+pub const RECOVER_WITHIN: Duration = Duration::from_secs(30);
 /// Test timeout, far above the normal duration on a busy machine.
 const TEST_WITHIN: Duration = Duration::from_secs(180);
 
-pub struct Scene {
+pub struct Fixture {
     pub site: Site,
     pub ledger: Ledger,
     pub evidence: Evidence,
@@ -26,25 +26,25 @@ pub struct Scene {
 }
 
 /// Runs one test; `name` is its path from the root of the suite.
-pub fn play(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Scene) -> Result<()>) {
+pub fn run_test(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Fixture) -> Result<()>) {
     enclosed(name, &layout.needs(), TEST_WITHIN, || async move {
-        let mut scene = Scene::open(layout).await?;
+        let mut scene = Fixture::open(layout).await?;
         let played = test(&mut scene).await;
-        let logs = |scene: &Scene| scene.site.cluster().last_lines(40);
+        let logs = |scene: &Fixture| scene.site.cluster().last_lines(40);
         played.with_context(|| logs(&scene))?;
         let logs = logs(&scene);
         scene.close().await.context(logs)
     });
 }
 
-impl Scene {
-    async fn open(layout: Layout) -> Result<Scene> {
+impl Fixture {
+    async fn open(layout: Layout) -> Result<Fixture> {
         let mut site = Site::start(layout)?;
         let client = site.cluster().client_with_room("writer", "ledger").await?;
         let mut ledger = Ledger::open(client, ROOMS).await?;
         ledger.flow(SERVE_WITHIN).await?;
-        site.become_whole(SERVE_WITHIN).await?;
-        Ok(Scene { site, ledger, evidence: Evidence::default(), longest_wait: Duration::ZERO })
+        site.wait_until_replicated(SERVE_WITHIN).await?;
+        Ok(Fixture { site, ledger, evidence: Evidence::default(), longest_wait: Duration::ZERO })
     }
 
     /// Returns a room under load and its leader, so that a fault on that host affects the load.
@@ -55,7 +55,7 @@ impl Scene {
     }
 
     /// Checks that every room acknowledges a new write within the failover timeout.
-    pub async fn flows(&mut self) -> Result<()> {
+    pub async fn check_writes_succeed(&mut self) -> Result<()> {
         let took = self.ledger.flow(FAILOVER_WITHIN).await?;
         self.longest_wait = self.longest_wait.max(took);
         self.evidence.fact("longest wait for writes to flow again", format!("{:?}", self.longest_wait));
@@ -63,7 +63,7 @@ impl Scene {
     }
 
     /// Waits until the host exits by itself. The supervisor then restarts it as usual.
-    pub async fn ends(&mut self, host: usize, within: Duration) -> Result<Ending> {
+    pub async fn ends(&mut self, host: usize, within: Duration) -> Result<HostExit> {
         let began = Instant::now();
         loop {
             let noticed = self.site.supervise()?;
@@ -80,8 +80,8 @@ impl Scene {
 
     /// Checks that all replicas have caught up and that no write was lost.
     async fn close(mut self) -> Result<()> {
-        self.site.become_whole(MEND_WITHIN).await?;
-        self.flows().await?;
+        self.site.wait_until_replicated(RECOVER_WITHIN).await?;
+        self.check_writes_succeed().await?;
         let account = self.ledger.close().await?;
         self.evidence.fact("writes and reads", &account);
         eprintln!("{}", self.evidence.report());

@@ -13,9 +13,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_proto::v1::DescribeDocumentRequest;
 use conclave_tests::alone::with_cluster;
-use conclave_tests::browser::{Browser, Kit, Look, Seen, Window};
+use conclave_tests::browser::{Browser, Kit, PageState, Window, WindowOptions};
 use conclave_tests::cluster::{Cluster, binary};
-use conclave_tests::node::say_skipped;
+use conclave_tests::node::report_skipped;
 use conclave_workload::news::described_text;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -26,8 +26,8 @@ const ROOM: &str = "lobby";
 const PICTURE: &str = "CONCLAVE_PICTURE";
 /// Test timeout, far above the normal duration. Each wait within a test also has its own timeout.
 const TEST_WITHIN: Duration = Duration::from_secs(150);
-const LIGHT: Look = Look { dark: false, width: 760, height: 860 };
-const DARK: Look = Look { dark: true, ..LIGHT };
+const LIGHT: WindowOptions = WindowOptions { dark: false, width: 760, height: 860 };
+const DARK: WindowOptions = WindowOptions { dark: true, ..LIGHT };
 
 /// A running `conclave dev`, killed when it is dropped.
 struct Dev {
@@ -80,13 +80,13 @@ impl Pair {
     }
 
     /// Waits until both windows satisfy the predicate.
-    async fn both(&mut self, what: &str, is_so: impl Fn(&Seen) -> bool) -> Result<Seen> {
-        self.browser.until(self.ada, what, &is_so).await?;
-        self.browser.until(self.bela, what, &is_so).await
+    async fn both(&mut self, what: &str, predicate: impl Fn(&PageState) -> bool) -> Result<PageState> {
+        self.browser.until(self.ada, what, &predicate).await?;
+        self.browser.until(self.bela, what, &predicate).await
     }
 
     /// Checks that the windows contacted only `host` and logged no console errors or warnings.
-    async fn heard_nothing_but(&mut self, host: &str) -> Result<()> {
+    async fn check_requests_and_console(&mut self, host: &str) -> Result<()> {
         let heard = self.browser.heard().await?;
         ensure!(heard.hosts == [host], "requests went to {:?}, and not only to {host}", heard.hosts);
         ensure!(heard.complaints.is_empty(), "{:?}", heard.complaints);
@@ -96,10 +96,10 @@ impl Pair {
 
 /// Returns the browser tools, or reports the test as skipped and returns `None`.
 fn kit(test: &str) -> Option<Kit> {
-    Kit::find().inspect_err(|lack| say_skipped(test, lack)).ok()
+    Kit::find().inspect_err(|lack| report_skipped(test, lack)).ok()
 }
 
-async fn leave_picture(browser: &mut Browser) -> Result<()> {
+async fn save_screenshot(browser: &mut Browser) -> Result<()> {
     match std::env::var_os(PICTURE) {
         Some(path) => browser.picture(&PathBuf::from(path)).await,
         None => Ok(()),
@@ -113,10 +113,10 @@ async fn edits_in_one_browser_window_appear_in_the_other() -> Result<()> {
         let dev = Dev::start().await?;
         let mut pair = Pair::open(&kit, &dev.link).await?;
         write_to_each_other(&mut pair).await?;
-        leave_picture(&mut pair.browser).await?;
+        save_screenshot(&mut pair.browser).await?;
         stay_and_leave(&mut pair).await?;
         keep_a_given_name(&mut pair.browser, &dev.link).await?;
-        pair.heard_nothing_but(dev.host()).await
+        pair.check_requests_and_console(dev.host()).await
     };
     timeout(TEST_WITHIN, test).await.context("the test took too long")?
 }
@@ -141,7 +141,7 @@ async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
     let posted = pair.browser.until(bela, "that it is posted", |seen| seen.posted.starts_with("Posted")).await?;
     ensure!(posted.posted.contains("revision"), "{:?}", posted.posted);
     let wrote =
-        |seen: &Seen, name: &str| seen.log.iter().any(|line| line.starts_with(&format!("{name} wrote in notes")));
+        |seen: &PageState, name: &str| seen.log.iter().any(|line| line.starts_with(&format!("{name} wrote in notes")));
     pair.both("who wrote", |seen| wrote(seen, "Ada") && wrote(seen, "Bela")).await.map(drop)
 }
 
@@ -151,15 +151,15 @@ async fn stay_and_leave(pair: &mut Pair) -> Result<()> {
     let before = pair.browser.read(ada).await?.revision;
     pair.browser.write(ada, "!?").await?;
     pair.browser.press(ada, "Backspace").await?;
-    let is_kept = |seen: &Seen| seen.text.ends_with("majority.!") && seen.durability == "kept";
+    let is_kept = |seen: &PageState| seen.text.ends_with("majority.!") && seen.durability == "kept";
     let seen = pair.browser.until(ada, "the deletion to be durable", is_kept).await?;
     ensure!(seen.revision >= before + 3, "revision {} after {before}", seen.revision);
 
     pair.browser.reload(bela).await?;
-    let is_back = |seen: &Seen| seen.state == "live" && seen.text.ends_with("majority.!") && seen.name == "Bela";
+    let is_back = |seen: &PageState| seen.state == "live" && seen.text.ends_with("majority.!") && seen.name == "Bela";
     pair.browser.until(bela, "the same again", is_back).await?;
     pair.browser.close(bela).await?;
-    let has_left = |seen: &Seen| seen.people == ["Ada"] && seen.log.last().is_some_and(|line| line == "Bela left");
+    let has_left = |seen: &PageState| seen.people == ["Ada"] && seen.log.last().is_some_and(|line| line == "Bela left");
     pair.browser.until(ada, "that the other has left", has_left).await.map(drop)
 }
 
@@ -200,7 +200,7 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     let text = "before;meanwhile;";
     pair.both("what was typed meanwhile", |seen| seen.text == text && seen.state == "live").await?;
     pair.both("the message", |seen| seen.log.iter().any(|line| line == "Bela: is anybody there?")).await?;
-    let settled = |seen: &Seen| seen.durability == "kept";
+    let settled = |seen: &PageState| seen.durability == "kept";
     let kept = pair.browser.until(pair.ada, "all to be durable", settled).await?;
     cluster.lock().await.start_host(leader)?;
 
@@ -211,7 +211,7 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     ensure!(described.revision >= kept.revision, "{} is shown as durable of {}", kept.revision, described.revision);
     // Presence is kept in the leader's memory, and the gateway sends it again to the new leader.
     pair.both("that nobody went with the leader", |seen| seen.people == ["Ada", "Bela"]).await?;
-    pair.heard_nothing_but(address.trim_start_matches("http://")).await?;
+    pair.check_requests_and_console(address.trim_start_matches("http://")).await?;
     let panics = cluster.lock().await.panics();
     ensure!(panics.is_empty(), "{panics:?}");
     Ok(())

@@ -7,14 +7,14 @@ use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, PushUpdateRequest};
 use conclave_tests::alone::with_cluster;
-use conclave_tests::browser::{Kit, Look};
+use conclave_tests::browser::{Kit, WindowOptions};
 use conclave_tests::cluster::Cluster;
 use conclave_types::YjsClient;
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::{DARK, LIGHT, ROOM, TEST_WITHIN, kit, leave_picture};
+use super::{DARK, LIGHT, ROOM, TEST_WITHIN, kit, save_screenshot};
 
 /// Size of a pasted picture that, with its encoding overhead, is a value of 5 MB.
 const PICTURE_BYTES: usize = (5 << 20) - 100;
@@ -91,8 +91,8 @@ async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Resul
     let page = browser.serve("tiptap").await?;
     let socket = address.replacen("http", "ws", 1);
     let url = format!("{page}#url={socket}/hocuspocus/{ROOM}&name=letter&token={token}");
-    let writer = browser.open(&url, Look { width: 560, height: 420, ..LIGHT }).await?;
-    let reader = browser.open(&url, Look { width: 560, height: 420, ..DARK }).await?;
+    let writer = browser.open(&url, WindowOptions { width: 560, height: 420, ..LIGHT }).await?;
+    let reader = browser.open(&url, WindowOptions { width: 560, height: 420, ..DARK }).await?;
     let is_saved = |texts: &[String]| texts == ["Saved"];
     for window in [writer, reader] {
         browser.until_texts(window, "#saved", is_saved).await?;
@@ -108,7 +108,7 @@ async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Resul
         // The image element stays, but has no `src`.
         browser.until_texts(window, ".tiptap img[src]", |pictures| pictures.is_empty()).await?;
     }
-    leave_picture(&mut browser).await?;
+    save_screenshot(&mut browser).await?;
 
     let request = DescribeDocumentRequest { name: format!("rooms/{ROOM}/documents/letter"), ..Default::default() };
     let json = client.describe_document(request).await?.json;

@@ -11,10 +11,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use conclave_client::{Client, ClientError};
 use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
-use conclave_tests::cluster::Place;
+use conclave_tests::cluster::NodeConfig;
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::on_site;
-use conclave_tests::node::say_skipped;
+use conclave_tests::node::report_skipped;
 use conclave_tests::site::{Layout, Site};
 use conclave_types::FeatureLevel;
 use conclave_workload::checks::{Demand, judge};
@@ -30,7 +30,7 @@ const SHARDS: u16 = 8;
 const ROOMS: usize = 4;
 /// Minimum number of operations of each kind per upgrade step.
 const OPERATIONS_A_STEP: u64 = 20;
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
+const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which each mix of versions runs under load after all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
@@ -65,11 +65,12 @@ fn on_released(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
 /// Runs a test on a cluster whose first `old` hosts have the released version. The test also gets that binary and `old`.
 fn on_mixture(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
     let Some(released) = std::env::var_os(RELEASED).map(PathBuf::from) else {
-        return say_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
+        return report_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
     };
     let layout = Layout::plain(HOSTS, SHARDS);
-    let site =
-        || Site::start_on(layout, |host, place| Ok(Place { binary: (host < old).then(|| released.clone()), ..place }));
+    let site = || {
+        Site::start_on(layout, |host, place| Ok(NodeConfig { binary: (host < old).then(|| released.clone()), ..place }))
+    };
     on_site(name, layout, site, async |site| test(site, &released, old).await);
 }
 
@@ -78,13 +79,13 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     let client = site.cluster().client_with_room("writer", "before").await?;
     let workload = Workload::start(vec![client], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {
-        site.become_whole(WHOLE_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
+        site.wait_until_replicated(REPLICATED_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
         ensure!(level(site).await? == FeatureLevel::FIRST, "some hosts are old, and what they do not know is in use");
         // This sleep lets the mixed cluster serve for a while. It does not wait for a condition.
         tokio::time::sleep(MIXED_FOR).await;
         site.cluster_mut().upgrade_host(host).await?;
     }
-    site.become_whole(WHOLE_WITHIN).await.context("with new hosts alone")?;
+    site.wait_until_replicated(REPLICATED_WITHIN).await.context("with new hosts alone")?;
     eventually("the feature level of new hosts", async || {
         ensure!(level(site).await? == FeatureLevel::LATEST, "it has not risen yet");
         Ok(())
@@ -110,7 +111,7 @@ async fn read_deep_thread(site: &mut Site) -> Result<()> {
 
     for host in 0..HOSTS {
         site.cluster_mut().upgrade_host(host).await?;
-        site.become_whole(WHOLE_WITHIN).await?;
+        site.wait_until_replicated(REPLICATED_WITHIN).await?;
     }
     let json = eventually("the thread", async || Ok(describe(&client).await?)).await?;
     let depth = json.matches('[').count() as u64;

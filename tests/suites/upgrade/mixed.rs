@@ -11,11 +11,11 @@ use conclave_tests::site::Site;
 use conclave_types::FeatureLevel;
 use conclave_workload::patience::eventually;
 
-use crate::{HOSTS, WHOLE_WITHIN, every_method, level};
+use crate::{HOSTS, REPLICATED_WITHIN, every_method, level};
 
 /// Checks that old methods are served and new ones refused. The first `old` hosts run the `released` binary.
 pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
-    site.become_whole(WHOLE_WITHIN).await?;
+    site.wait_until_replicated(REPLICATED_WITHIN).await?;
     let cluster = site.cluster();
     let token = cluster.token("writer").await?;
     let old_gateway = cluster.another_gateway_of(released)?;
@@ -43,7 +43,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
         }
     }
     // Every follower has applied all entries, and none has stopped.
-    site.become_whole(WHOLE_WITHIN).await?;
+    site.wait_until_replicated(REPLICATED_WITHIN).await?;
     ensure!(level(site).await? == FeatureLevel::FIRST, "the level has risen beside old hosts");
     let panics = site.cluster().panics();
     ensure!(panics.is_empty(), "{panics:?}");

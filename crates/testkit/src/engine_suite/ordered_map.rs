@@ -9,7 +9,7 @@ use conclave_storage::{EngineView, Family, KeyRange, WriteBatch};
 use super::{OpenStore, pairs, range, write};
 
 /// Runs random batches, snapshots and reopens, and compares the engine with a map.
-pub fn it_agrees_with_an_ordered_map(open: &impl OpenStore) {
+pub fn random_operations_match_an_ordered_map(open: &impl OpenStore) {
     for seed in 1..=8 {
         let mut random = Random(seed);
         let mut engine = open();

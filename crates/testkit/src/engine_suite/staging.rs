@@ -55,7 +55,7 @@ fn present(view: &dyn EngineView) -> Vec<(Bytes, Bytes)> {
 }
 
 /// Writes a key on each side of the range, and old keys inside it: below, between and above the staged keys.
-fn furnish(engine: &dyn Engine) {
+fn write_old_keys(engine: &dyn Engine) {
     write(engine, |batch| {
         batch.put(Family::State, BEFORE, b"neighbour");
         batch.put(Family::State, AFTER, b"neighbour");
@@ -73,10 +73,10 @@ fn assert_neighbours(engine: &dyn Engine) {
     assert_eq!(engine.get(Family::Log, &key(1)).unwrap().unwrap(), "another family");
 }
 
-pub fn an_installation_replaces_its_range_and_nothing_else(open: &impl OpenStore) {
+pub fn installing_staged_keys_replaces_only_their_range(open: &impl OpenStore) {
     let engine = open();
     for (generation, size) in (1..).zip(SIZES.into_iter().chain(SIZES)) {
-        furnish(&*engine);
+        write_old_keys(&*engine);
         let before = engine.clone().snapshot();
         let old = present(&*before);
         let staging = staged(&engine, generation, size);
@@ -93,21 +93,21 @@ pub fn an_installation_replaces_its_range_and_nothing_else(open: &impl OpenStore
     }
 }
 
-pub fn an_installation_of_nothing_empties_its_range(open: &impl OpenStore) {
+pub fn installing_an_empty_staging_clears_its_range(open: &impl OpenStore) {
     let engine = open();
     for size in SIZES {
         staged(&engine, 1, size).install().unwrap();
-        furnish(&*engine);
+        write_old_keys(&*engine);
         engine.clone().stage(Family::State, replaced()).unwrap().install().unwrap();
         assert!(present(&*engine).is_empty());
         assert_neighbours(&*engine);
     }
 }
 
-pub fn an_installation_survives_reopening(open: &impl OpenStore) {
+pub fn installed_keys_survive_reopening(open: &impl OpenStore) {
     for (generation, size) in (1..).zip(SIZES.into_iter().chain(SIZES)) {
         let engine = open();
-        furnish(&*engine);
+        write_old_keys(&*engine);
         staged(&engine, generation, size).install().unwrap();
         drop(engine);
         let engine = open();
@@ -118,7 +118,7 @@ pub fn an_installation_survives_reopening(open: &impl OpenStore) {
 
 pub fn a_dropped_staging_changes_nothing(open: &impl OpenStore) {
     let engine = open();
-    furnish(&*engine);
+    write_old_keys(&*engine);
     let old = present(&*engine);
     for size in SIZES {
         drop(staged(&engine, 1, size));
@@ -126,7 +126,7 @@ pub fn a_dropped_staging_changes_nothing(open: &impl OpenStore) {
     }
 }
 
-pub fn a_staging_takes_ascending_keys_of_its_range_alone(open: &impl OpenStore) {
+pub fn staging_accepts_only_ascending_keys_within_its_range(open: &impl OpenStore) {
     let engine = open();
     for size in SIZES {
         let mut staging = staged(&engine, 1, size);

@@ -28,7 +28,7 @@ pub const SEND_AWARENESS: &str = "DocumentService/SendAwareness";
 const MISSING: &str = "rooms/here/documents/nothing";
 
 /// Document paths that are not in canonical form.
-const CROOKED: [(&str, &str); 9] = [
+const INVALID_PATHS: [(&str, &str); 9] = [
     ("an empty path", ""),
     ("a path that begins with a slash", "/a"),
     ("a path that ends with a slash", "a/"),
@@ -89,7 +89,7 @@ pub fn names() -> Vec<Call> {
     let crooked = at("a/../b");
     let resource = |name, method, request| call(name, method, request, bad_name("resource"));
     let mut all: Vec<Call> =
-        CROOKED.map(|(name, path)| call(name, PUSH, push(&at(path), updates::letter(9)), bad())).into();
+        INVALID_PATHS.map(|(name, path)| call(name, PUSH, push(&at(path), updates::letter(9)), bad())).into();
     all.extend([
         call("a path of 513 bytes", PUSH, push(&at(&"p".repeat(513)), updates::letter(9)), bad()),
         call("a crooked path to open", OPEN, open(&crooked), bad()),

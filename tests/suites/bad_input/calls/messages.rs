@@ -25,7 +25,7 @@ pub const RECEIVE_EPHEMERAL: &str = "MessagingService/ReceiveEphemeral";
 pub const WATCH: &str = "RoomService/WatchRoom";
 
 /// A well-formed participant uid that no participant has.
-pub const NOBODYS_UID: &str = "00000000000000000000000000000007";
+pub const UNKNOWN_UID: &str = "00000000000000000000000000000007";
 
 const TYPE: usize = MAX_MESSAGE_TYPE_BYTES;
 const KEY: usize = MAX_LABEL_KEY_BYTES;
@@ -111,7 +111,7 @@ pub fn limits() -> Vec<Call> {
         call("a message to what is no name", SEND_EPHEMERAL, to(&["a/b\n"]), nobody("a/b\n")),
         call("a message to an empty name", SEND_EPHEMERAL, to(&[""]), nobody("")),
         call("a request id of a post of 65 bytes", POST, request_id, too_large("request_id", 64, 65)),
-        call("listening for nobody present", RECEIVE_EPHEMERAL, listen(ROOM, NOBODYS_UID), nobody(NOBODYS_UID)),
+        call("listening for nobody present", RECEIVE_EPHEMERAL, listen(ROOM, UNKNOWN_UID), nobody(UNKNOWN_UID)),
         call("listening for what is no uid", RECEIVE_EPHEMERAL, listen(ROOM, "me"), invalid("participant_uid")),
     ];
     bad.chain(other).collect()

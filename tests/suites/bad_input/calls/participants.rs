@@ -10,7 +10,7 @@ use conclave_types::limits::{MAX_ATTRIBUTES_BYTES, MAX_LABEL_KEY_BYTES, MAX_LABE
 use prost_types::Duration;
 use tonic::Code;
 
-use super::messages::NOBODYS_UID;
+use super::messages::UNKNOWN_UID;
 use super::{Call, call};
 use crate::expected::{Expected, bad_name, invalid, nobody, refused, too_large};
 use crate::place::{DOCUMENT, ROOM};
@@ -37,7 +37,7 @@ pub fn watch(parent: &str) -> WatchParticipantsRequest {
 }
 
 /// Returns attach requests that are refused when `admin` sends them.
-pub fn bad_attachings() -> Vec<(&'static str, AttachParticipantRequest, Expected)> {
+pub fn invalid_attach_requests() -> Vec<(&'static str, AttachParticipantRequest, Expected)> {
     let named = |name, participant: &str| (name, attach(participant), invalid("participant"));
     let lease = |name, seconds, nanos| {
         let lease = Some(Duration { seconds, nanos });
@@ -76,7 +76,8 @@ pub fn bad_attachings() -> Vec<(&'static str, AttachParticipantRequest, Expected
 
 pub fn attachings() -> Vec<Call> {
     let uid = |uid: &str| AttachParticipantRequest { uid: uid.into(), ..attach("") };
-    let bad = bad_attachings().into_iter().map(|(name, request, expected)| call(name, ATTACH, request, expected));
+    let bad =
+        invalid_attach_requests().into_iter().map(|(name, request, expected)| call(name, ATTACH, request, expected));
     let uids = [
         call("a participant's uid that is none", ATTACH, uid("me"), invalid("uid")),
         call("a participant's uid with a sign", ATTACH, uid("+0000000000000000000000000000007"), invalid("uid")),
@@ -98,7 +99,7 @@ pub fn others() -> Vec<Call> {
     vec![
         call("a page of 1,001 participants", LIST_PARTICIPANTS, page(1_001, ""), invalid("page_size")),
         call("a page token of participants that is none", LIST_PARTICIPANTS, page(0, "a/b"), invalid("page_token")),
-        call("a detaching of nobody", DETACH, detach(absent, NOBODYS_UID), nobody("nobody")),
+        call("a detaching of nobody", DETACH, detach(absent, UNKNOWN_UID), nobody("nobody")),
         call("a detaching without a uid", DETACH, detach(absent, ""), nobody("nobody")),
         call("a detaching by what is no uid", DETACH, detach(absent, "x"), invalid("uid")),
         call("a detaching of a room", DETACH, detach(ROOM, ""), resource()),
@@ -112,7 +113,7 @@ pub fn others() -> Vec<Call> {
         call(
             "a detaching in an unknown room",
             DETACH,
-            detach("rooms/nowhere/participants/admin", NOBODYS_UID),
+            detach("rooms/nowhere/participants/admin", UNKNOWN_UID),
             no_room(),
         ),
     ]

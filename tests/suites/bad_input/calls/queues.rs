@@ -23,7 +23,7 @@ pub const CONSUME: &str = "QueueService/ConsumeItems";
 
 /// Name of a queue that does not exist.
 pub const NOTHING: &str = "rooms/here/queues/nothing";
-const CROOKED: &str = "rooms/here/queues/\n";
+const BAD_NAME: &str = "rooms/here/queues/\n";
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 const DAY: i64 = 24 * 60 * 60;
 
@@ -90,7 +90,7 @@ pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
         ("purge without the scope", "queues.receive", purge(QUEUE, 1)),
         ("look at items without the scope", "queues.receive", Body::ListItems(look(QUEUE))),
         ("get an item without the scope", "queues.receive", get_item(QUEUE, 1)),
-        ("move without the scope", "queues.receive", carry(QUEUE, "")),
+        ("move without the scope", "queues.receive", move_items(QUEUE, "")),
         ("rates without the scope", "queues.list", stats(QUEUE)),
     ];
     rows.into()
@@ -106,8 +106,8 @@ pub fn consume(queue: &str) -> ConsumeItemsRequest {
 }
 
 /// Returns a move that must be refused for a token that may receive from the source but not send to the destination.
-pub fn move_without_a_place() -> Call {
-    let (method, request) = unary(carry(QUEUE, NOTHING));
+pub fn move_without_send_scope() -> Call {
+    let (method, request) = unary(move_items(QUEUE, NOTHING));
     bytes("a move to where one may not send", method, vec![request], needs("queues.send"))
 }
 
@@ -119,26 +119,26 @@ fn missing() -> Vec<Mistake> {
         ("give back in an unknown queue", Body::NackDeliveries(nack(NOTHING, &[(1, 1)]))),
         ("extend in an unknown queue", Body::ExtendLeases(extend(NOTHING, &[(1, 1)]))),
         ("cancel in an unknown queue", cancel(NOTHING, 1)),
-        ("move from an unknown queue", carry(NOTHING, QUEUE)),
-        ("move dead letters of an unknown queue", carry(NOTHING, "")),
+        ("move from an unknown queue", move_items(NOTHING, QUEUE)),
+        ("move dead letters of an unknown queue", move_items(NOTHING, "")),
         ("purge an unknown queue", purge(NOTHING, 1)),
         ("look at items of an unknown queue", Body::ListItems(look(NOTHING))),
         ("get an item of an unknown queue", get_item(NOTHING, 1)),
         ("rates of an unknown queue", stats(NOTHING)),
     ];
     let crooked = [
-        ("a created queue's bad name", create(CROOKED, QueueSettings::default())),
-        ("an updated queue's bad name", update(CROOKED, QueueSettings::default())),
-        ("a deleted queue's bad name", delete(CROOKED)),
-        ("give back in a queue with a bad name", Body::NackDeliveries(nack(CROOKED, &[(1, 1)]))),
-        ("extend in a queue with a bad name", Body::ExtendLeases(extend(CROOKED, &[(1, 1)]))),
-        ("cancel in a queue with a bad name", cancel(CROOKED, 1)),
-        ("move from a queue with a bad name", carry(CROOKED, QUEUE)),
-        ("move to a queue with a bad name", carry(QUEUE, CROOKED)),
-        ("purge a queue with a bad name", purge(CROOKED, 1)),
-        ("look at a queue with a bad name", Body::ListItems(look(CROOKED))),
-        ("get an item of a queue with a bad name", get_item(CROOKED, 1)),
-        ("rates of a queue with a bad name", stats(CROOKED)),
+        ("a created queue's bad name", create(BAD_NAME, QueueSettings::default())),
+        ("an updated queue's bad name", update(BAD_NAME, QueueSettings::default())),
+        ("a deleted queue's bad name", delete(BAD_NAME)),
+        ("give back in a queue with a bad name", Body::NackDeliveries(nack(BAD_NAME, &[(1, 1)]))),
+        ("extend in a queue with a bad name", Body::ExtendLeases(extend(BAD_NAME, &[(1, 1)]))),
+        ("cancel in a queue with a bad name", cancel(BAD_NAME, 1)),
+        ("move from a queue with a bad name", move_items(BAD_NAME, QUEUE)),
+        ("move to a queue with a bad name", move_items(QUEUE, BAD_NAME)),
+        ("purge a queue with a bad name", purge(BAD_NAME, 1)),
+        ("look at a queue with a bad name", Body::ListItems(look(BAD_NAME))),
+        ("get an item of a queue with a bad name", get_item(BAD_NAME, 1)),
+        ("rates of a queue with a bad name", stats(BAD_NAME)),
     ];
     let rows = rows.into_iter().map(|(name, body)| (name, body, no_queue()));
     rows.chain(crooked.into_iter().map(|(name, body)| (name, body, bad_name("queue")))).collect()
@@ -331,8 +331,8 @@ fn whole_queues() -> Vec<Mistake> {
     };
     vec![
         ("a queue deleted with its item", delete(QUEUE), refused(Code::FailedPrecondition, Reason::QueueNotEmpty)),
-        ("a move to itself", carry(QUEUE, QUEUE), invalid("destination")),
-        ("a move to a name without its room", carry(QUEUE, "jobs"), bad_name("resource")),
+        ("a move to itself", move_items(QUEUE, QUEUE), invalid("destination")),
+        ("a move to a name without its room", move_items(QUEUE, "jobs"), bad_name("resource")),
         ("129 items to move", moved(129), too_large("max_items", batch, batch + 1)),
         ("1,001 items to discard", purge(QUEUE, 1_001), invalid("max_items")),
         ("get item 0", get_item(QUEUE, 0), invalid("item")),
@@ -348,7 +348,7 @@ fn whole_queues() -> Vec<Mistake> {
 }
 
 fn only_by_call() -> Vec<Call> {
-    let (method, elsewhere) = unary(carry(QUEUE, THERE));
+    let (method, elsewhere) = unary(move_items(QUEUE, THERE));
     let consuming = |name, request, expected| call(name, CONSUME, request, expected);
     let mut all = vec![
         bytes("a move to another room", method, vec![elsewhere], invalid("destination")),
@@ -360,7 +360,7 @@ fn only_by_call() -> Vec<Call> {
             bad_name("consumer"),
         ),
         consuming("consuming a room", consume(ROOM), bad_name("resource")),
-        consuming("consuming a queue with a bad name", consume(CROOKED), bad_name("queue")),
+        consuming("consuming a queue with a bad name", consume(BAD_NAME), bad_name("queue")),
         consuming(
             "consuming in an unknown room",
             consume("rooms/nowhere/queues/jobs"),
@@ -431,7 +431,7 @@ fn cancel(queue: &str, items: usize) -> Body {
     Body::CancelItems(CancelItemsRequest { parent: queue.into(), items: vec![1; items], ..Default::default() })
 }
 
-pub fn carry(from: &str, to: &str) -> Body {
+pub fn move_items(from: &str, to: &str) -> Body {
     let (parent, destination) = (from.into(), to.into());
     Body::MoveItems(MoveItemsRequest { parent, destination, max_items: 1, ..Default::default() })
 }

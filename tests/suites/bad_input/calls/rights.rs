@@ -14,13 +14,13 @@ use super::{
     get_room, send, update,
 };
 use crate::expected::refused;
-use crate::place::{Place, QUEUE, ROOM};
+use crate::place::{Fixture, QUEUE, ROOM};
 
-pub fn tokens(place: &Place) -> Vec<Call> {
+pub fn tokens(place: &Fixture) -> Vec<Call> {
     let unauthenticated = |reason| refused(Code::Unauthenticated, reason);
     let get = |name, caller, reason| call(name, GET, get_room(ROOM), unauthenticated(reason)).by(caller);
     let bearer = |token: Result<String>| As::Authorization(format!("Bearer {}", token.expect("a token is made")));
-    let saying = |claims| bearer(place.token_saying(claims));
+    let saying = |claims| bearer(place.token_with_claims(claims));
     let grants = json!([{"name": "api", "scope": {"admin": {}}}, {"name": "api", "scope": {"rooms": {}}}]);
     let (missing, wrong) = (Reason::TokenMissing, Reason::TokenInvalid);
     vec![
@@ -48,7 +48,7 @@ pub fn tokens(place: &Place) -> Vec<Call> {
     ]
 }
 
-pub fn scopes(place: &Place) -> Vec<Call> {
+pub fn scopes(place: &Fixture) -> Vec<Call> {
     let bearer = |rooms, rights| format!("Bearer {}", place.token("guest", rooms, rights).expect("a token is made"));
     let nothing = bearer(OpenRooms::All, Rights::default());
     let elsewhere = bearer(OpenRooms::One("elsewhere".parse().expect("a room")), Rights::admin());

@@ -13,10 +13,10 @@ use super::messages::{
     FOLLOW, POST, RECEIVE_EPHEMERAL, SEND_EPHEMERAL, WATCH, ephemeral, follow, listen, message, post, watch,
 };
 use super::participants::{self, ATTACH, DETACH, LIST_PARTICIPANTS, WATCH_PARTICIPANTS};
-use super::queues::{CONSUME, call_of_gated, consume, gated as gated_queues, move_without_a_place};
+use super::queues::{CONSUME, call_of_gated, consume, gated as gated_queues, move_without_send_scope};
 use super::{As, Call, call};
 use crate::expected::{needs, no_document};
-use crate::place::{DOCUMENT, Place, QUEUE, ROOM};
+use crate::place::{DOCUMENT, Fixture, QUEUE, ROOM};
 use crate::updates;
 
 const READ_ONLY: &str = "sync, not read-only";
@@ -56,7 +56,7 @@ pub fn some_paths() -> Rights {
     Rights { sync: SyncRights::Paths(paths), ..Default::default() }
 }
 
-pub fn matrix(place: &Place) -> Vec<Call> {
+pub fn matrix(place: &Fixture) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let nothing = bearer(Rights::default());
     gated()
@@ -100,7 +100,7 @@ fn gated() -> Vec<(&'static str, Make)> {
 }
 
 /// Returns calls of each queue method without its scope, and with permissions for a different queue only.
-pub fn queues(place: &Place) -> Vec<Call> {
+pub fn queues(place: &Fixture) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let others = || Queues::Only(["other".parse().expect("a queue")].into());
     let of_another_queue =
@@ -115,12 +115,12 @@ pub fn queues(place: &Place) -> Vec<Call> {
     }
     let lacking = bearer(without("queues.receive"));
     all.extend(tokens.into_iter().chain([lacking]).map(|bearer| consuming().by(As::Authorization(bearer))));
-    all.push(move_without_a_place().by(As::Authorization(bearer(without("queues.send")))));
+    all.push(move_without_send_scope().by(As::Authorization(bearer(without("queues.send")))));
     all
 }
 
 /// Returns edits without the required write access to the document path.
-pub fn edits(place: &Place) -> Vec<Call> {
+pub fn edits(place: &Fixture) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let tokens = [bearer(Rights::default()), bearer(without("sync"))];
     tokens
@@ -136,7 +136,7 @@ pub fn edits(place: &Place) -> Vec<Call> {
         .collect()
 }
 
-pub fn paths(place: &Place) -> Vec<Call> {
+pub fn paths(place: &Fixture) -> Vec<Call> {
     let token = place.token("guest", OpenRooms::All, some_paths()).expect("a token is made");
     let bearer = format!("Bearer {token}");
     let letter = || updates::letter(9);
@@ -163,7 +163,7 @@ pub fn paths(place: &Place) -> Vec<Call> {
 }
 
 /// Returns calls with an admin token that is valid only for another room.
-pub fn strangers(place: &Place) -> Vec<Call> {
+pub fn strangers(place: &Fixture) -> Vec<Call> {
     let elsewhere = OpenRooms::One("elsewhere".parse().expect("a room"));
     let token = place.token("guest", elsewhere, Rights::admin()).expect("a token is made");
     let bearer = format!("Bearer {token}");

@@ -13,7 +13,7 @@ use tonic::Code;
 use super::documents::{DESCRIBE, describe};
 use super::{As, Call, call};
 use crate::expected::{Expected, bad_name, invalid, needs, no_document, refused, too_large};
-use crate::place::{DOCUMENT, Place, ROOM};
+use crate::place::{DOCUMENT, Fixture, ROOM};
 
 const SAVE: &str = "DocumentService/CreateDocumentVersion";
 const LIST: &str = "DocumentService/ListDocumentVersions";
@@ -103,7 +103,7 @@ pub fn missing() -> Vec<Call> {
 
 /// Returns version calls without permission. Read access to a document allows reading its versions, but not changing
 /// them.
-pub fn rights(place: &Place) -> Vec<Call> {
+pub fn rights(place: &Fixture) -> Vec<Call> {
     let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
     let sync = SyncRights::Paths(vec![SyncPath { pattern: "*".into(), read_only: true }]);
     let reader = bearer(Rights { sync, ..Default::default() });

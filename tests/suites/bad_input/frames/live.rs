@@ -14,21 +14,21 @@ use tonic::Code;
 
 use super::{Case, answers, ends, frame};
 use crate::calls::documents::{awareness, delete, describe, list, push, rename};
-use crate::calls::messages::{NOBODYS_UID, bad_messages, ephemeral, message, post};
-use crate::calls::participants::{self, bad_attachings};
+use crate::calls::messages::{UNKNOWN_UID, bad_messages, ephemeral, message, post};
+use crate::calls::participants::{self, invalid_attach_requests};
 use crate::calls::scopes::{some_paths, without};
 use crate::expected::{
     ahead, all_too_large, bad_name, invalid, need_sync, needs, no_document, no_update, nobody, other_room, refused,
     too_large,
 };
-use crate::place::{DOCUMENT, OTHER_ROOM, Place, ROOM};
+use crate::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
 use crate::updates;
 
 const MISSING: &str = "rooms/here/documents/nothing";
-const CROOKED: &str = "rooms/here/documents/a/../b";
+const BAD_NAME: &str = "rooms/here/documents/a/../b";
 const THERE: &str = "rooms/elsewhere/documents/a";
 
-pub fn documents(place: &Place) -> Vec<Case> {
+pub fn documents(place: &Fixture) -> Vec<Case> {
     let case = |name, body, expected| answers(place, name, frame(1, body), expected);
     let pushed = |update| Body::PushUpdate(push(DOCUMENT, update));
     let huge = frame(1, pushed(vec![0; MAX_FRAME_BYTES].into()));
@@ -51,10 +51,10 @@ pub fn documents(place: &Place) -> Vec<Case> {
             too_large("update", MAX_UPDATE_BYTES, MAX_UPDATE_BYTES + 1),
         ),
         case("an update whose parent is missing", pushed(updates::orphan(77, 3)), need_sync()),
-        case("a push to a crooked path", Body::PushUpdate(push(CROOKED, updates::letter(9))), bad_name("document")),
+        case("a push to a crooked path", Body::PushUpdate(push(BAD_NAME, updates::letter(9))), bad_name("document")),
         case("a push to a missing document", Body::PushUpdate(uncreated), no_document()),
         case("a missing document to describe", Body::DescribeDocument(describe(MISSING)), no_document()),
-        case("a crooked path to describe", Body::DescribeDocument(describe(CROOKED)), bad_name("document")),
+        case("a crooked path to describe", Body::DescribeDocument(describe(BAD_NAME)), bad_name("document")),
         case(
             "a missing document to rename",
             Body::RenameDocument(rename(MISSING, "rooms/here/documents/new")),
@@ -65,7 +65,7 @@ pub fn documents(place: &Place) -> Vec<Case> {
             Body::RenameDocument(rename(DOCUMENT, "rooms/here/documents/other")),
             exists,
         ),
-        case("a renaming to a crooked path", Body::RenameDocument(rename(DOCUMENT, CROOKED)), bad_name("document")),
+        case("a renaming to a crooked path", Body::RenameDocument(rename(DOCUMENT, BAD_NAME)), bad_name("document")),
         case("a missing document to delete", Body::DeleteDocument(delete(MISSING)), no_document()),
         case("awareness in a missing document", Body::SendAwareness(awareness(MISSING, Bytes::new())), no_document()),
         case(
@@ -79,7 +79,7 @@ pub fn documents(place: &Place) -> Vec<Case> {
     all
 }
 
-pub fn messages(place: &Place) -> Vec<Case> {
+pub fn messages(place: &Fixture) -> Vec<Case> {
     let case = |name, body, expected| answers(place, name, frame(1, body), expected);
     let bad = bad_messages().into_iter().flat_map(|(name, message, expected)| {
         let post = PostMessageRequest { parent: ROOM.into(), message: message.clone(), ..Default::default() };
@@ -104,25 +104,25 @@ pub fn messages(place: &Place) -> Vec<Case> {
     bad.chain(other).collect()
 }
 
-pub fn participants(place: &Place) -> Vec<Case> {
+pub fn participants(place: &Fixture) -> Vec<Case> {
     let case = |name, body, expected| answers(place, name, frame(1, body), expected);
-    let bad = bad_attachings()
+    let bad = invalid_attach_requests()
         .into_iter()
         .map(|(name, request, expected)| case(name, Body::AttachParticipant(request), expected));
-    let with_uid = AttachParticipantRequest { uid: NOBODYS_UID.into(), ..participants::attach("") };
+    let with_uid = AttachParticipantRequest { uid: UNKNOWN_UID.into(), ..participants::attach("") };
     let detach = |name: &str, uid: &str| Body::DetachParticipant(participants::detach(name, uid));
     let absent = "rooms/here/participants/nobody";
     let other = [
         case("a participant's uid in a session", Body::AttachParticipant(with_uid), invalid("uid")),
         case("a detaching of nobody", detach(absent, ""), nobody("nobody")),
-        case("a detaching by a uid of nobody", detach(absent, NOBODYS_UID), nobody("nobody")),
+        case("a detaching by a uid of nobody", detach(absent, UNKNOWN_UID), nobody("nobody")),
         case("a detaching by what is no uid", detach(absent, "x"), invalid("uid")),
     ];
     bad.chain(other).collect()
 }
 
 /// Returns invalid subscription frames. They use subscription id 1 unless the case specifies another.
-pub fn subscriptions(place: &Place) -> Vec<Case> {
+pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     let subscribed = |name, subscription, subscribe, expected| {
         answers(place, name, subscribe_frame(subscription, subscribe), expected)
     };
@@ -152,7 +152,7 @@ pub fn subscriptions(place: &Place) -> Vec<Case> {
         to("a subscription to a participant", "rooms/here/participants/admin", resource()),
         to("a subscription to what a room does not have", "rooms/here/weather", resource()),
         to("a subscription to documents", "rooms/here/documents", resource()),
-        to("a subscription to a crooked path", CROOKED, path()),
+        to("a subscription to a crooked path", BAD_NAME, path()),
         to("a subscription to a document without a path", "rooms/here/documents/", path()),
         to("a subscription to a room with a bad name", "rooms/Here/messages", bad_name("room")),
         topics("a subscription to topics of which one is none", &[Topic::Messages.into(), 99]),
@@ -172,7 +172,7 @@ pub fn subscriptions(place: &Place) -> Vec<Case> {
     all
 }
 
-pub fn other_rooms(place: &Place) -> Vec<Case> {
+pub fn other_rooms(place: &Fixture) -> Vec<Case> {
     let other = |name, body| answers(place, name, frame(1, body), other_room());
     let subscribe = |name, resource: &str| {
         let subscribe = Subscribe { resource: resource.into(), ..Default::default() };
@@ -203,7 +203,7 @@ pub fn other_rooms(place: &Place) -> Vec<Case> {
 }
 
 /// Returns requests that expect a reply but have no sequence number.
-pub fn unnumbered(place: &Place) -> Vec<Case> {
+pub fn unnumbered(place: &Fixture) -> Vec<Case> {
     let ends = |name, body| ends(place, name, vec![frame(0, body)], invalid("sequence"));
     vec![
         ends("a push without a sequence", Body::PushUpdate(push(DOCUMENT, updates::letter(9)))),
@@ -216,7 +216,7 @@ pub fn unnumbered(place: &Place) -> Vec<Case> {
 
 /// Returns frames sent with every permission except the needed one. Reading the room stays allowed, to check that the
 /// session continues.
-pub fn scopes(place: &Place) -> Vec<Case> {
+pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, rights: Rights| {
         move |name, frame: Bytes| {
             let client = place.with("guest", rights.clone()).expect("a token is made");

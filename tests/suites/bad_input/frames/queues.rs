@@ -7,22 +7,22 @@ use tonic::Code;
 
 use super::live::subscribe_frame;
 use super::{Case, answers, ends, frame};
-use crate::calls::queues::{NOTHING, carry, gated, mistakes, nack, too_long};
+use crate::calls::queues::{NOTHING, gated, mistakes, move_items, nack, too_long};
 use crate::calls::scopes::without;
 use crate::expected::{bad_name, invalid, needs, other_room, refused};
-use crate::place::{Place, QUEUE};
+use crate::place::{Fixture, QUEUE};
 
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 
 /// Returns the invalid queue requests as frames. They must get the same errors as the unary calls.
-pub fn requests(place: &Place) -> Vec<Case> {
+pub fn requests(place: &Fixture) -> Vec<Case> {
     let mistakes = mistakes().into_iter();
     let mut all: Vec<Case> =
         mistakes.map(|(name, body, expected)| answers(place, name, frame(1, body), expected)).collect();
     let nacked = || Body::NackDeliveries(nack(THERE, &[(1, 1)]));
     all.extend([
-        answers(place, "a move to another room", frame(1, carry(QUEUE, THERE)), other_room()),
-        answers(place, "a move out of another room", frame(1, carry(THERE, QUEUE)), other_room()),
+        answers(place, "a move to another room", frame(1, move_items(QUEUE, THERE)), other_room()),
+        answers(place, "a move out of another room", frame(1, move_items(THERE, QUEUE)), other_room()),
         answers(place, "giving back in another room", frame(1, nacked()), other_room()),
         ends(place, "giving back without a sequence", vec![frame(0, nacked())], invalid("sequence")),
     ]);
@@ -30,7 +30,7 @@ pub fn requests(place: &Place) -> Vec<Case> {
 }
 
 /// Returns invalid subscriptions to queues, which must be refused without any delivery.
-pub fn subscriptions(place: &Place) -> Vec<Case> {
+pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     let case = |name, subscribe, expected| answers(place, name, subscribe_frame(1, subscribe), expected);
     let to = |resource: &str| Subscribe { resource: resource.into(), ..Default::default() };
     let missing = Subscribe { create: Some(false), ..to(NOTHING) };
@@ -53,7 +53,7 @@ pub fn subscriptions(place: &Place) -> Vec<Case> {
 }
 
 /// Returns frames sent with every permission except the needed one.
-pub fn scopes(place: &Place) -> Vec<Case> {
+pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, name, frame| {
         let rights: Rights = without(scope);
         let client = place.with("guest", rights).expect("a token is made");
@@ -64,7 +64,7 @@ pub fn scopes(place: &Place) -> Vec<Case> {
     let consume = subscribe_frame(1, Subscribe { resource: QUEUE.into(), ..Default::default() });
     all.extend([
         lacking("queues.receive", "consume without the scope", consume),
-        lacking("queues.send", "a move to where one may not send", frame(1, carry(QUEUE, NOTHING))),
+        lacking("queues.send", "a move to where one may not send", frame(1, move_items(QUEUE, NOTHING))),
     ]);
     all
 }

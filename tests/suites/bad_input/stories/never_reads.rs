@@ -22,10 +22,10 @@ use futures::future::join_all;
 use prost::Message;
 use tonic::Streaming;
 
-use super::{Story, hello};
+use super::{Scenario, hello};
 use crate::calls::documents::{OPEN, open, push};
 use crate::calls::messages::{FOLLOW, RECEIVE_EPHEMERAL, WATCH, follow, listen, post, watch};
-use crate::place::{Place, make_room};
+use crate::place::{Fixture, make_room};
 
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";
@@ -46,11 +46,11 @@ const KEPT_BYTES: u64 = 32 << 20;
 /// Allowed slowdown of a round trip while the subscriber is stalled: a factor, plus a margin for a busy machine.
 const SLOWER: (u32, Duration) = (4, Duration::from_millis(20));
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![("a follower that never reads", Box::pin(never_reads(place)))]
 }
 
-async fn never_reads(place: &Place) -> Result<()> {
+async fn never_reads(place: &Fixture) -> Result<()> {
     make_room(&place.client, ROOM).await?;
     let mut author = Author::begin(place).await?;
     let reader = Session::open(&place.client, ROOM).await?;
@@ -91,7 +91,7 @@ struct Author {
 }
 
 impl Author {
-    async fn begin(place: &Place) -> Result<Author> {
+    async fn begin(place: &Fixture) -> Result<Author> {
         let options = SessionOptions { window: WINDOW, ..Default::default() };
         let session = Session::open_with(&place.client, ROOM, options).await?;
         let mut replica = Replica::new(YjsClient(3));
@@ -168,11 +168,11 @@ fn to(what: &str) -> Subscribe {
 
 /// Subscribes through a session and waits until all subscriptions are confirmed. Returns the session and the events so
 /// far.
-async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Heard)> {
+async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Received)> {
     let (mut session, _) = client.attach(hello(ROOM, &[])).await?;
     let what = [(1, "messages"), (2, "documents/board"), (3, "ephemeral")];
     what.iter().for_each(|(number, what)| session.subscribe(*number, *number, to(what)));
-    let mut heard = Heard::new();
+    let mut heard = Received::new();
     for _ in what {
         while !matches!(heard.take_frame(session.next().await?)?, Some(Reply::Subscribed(_))) {}
     }
@@ -201,20 +201,20 @@ impl Streams {
     }
 
     async fn catch_up(&mut self, wanted: &Wanted) -> Result<()> {
-        let mut heard = Heard::new();
+        let mut heard = Received::new();
         while !heard.has_log(wanted) {
             heard.take(element(&mut self.log, log_kind).await.context("the log")?)?;
         }
-        let mut heard = Heard::new();
+        let mut heard = Received::new();
         while !heard.has_text(wanted) {
             heard.take(element(&mut self.document, document_kind).await.context("the document")?)?;
         }
-        let mut heard = Heard::new();
+        let mut heard = Received::new();
         while !heard.has_ephemeral(wanted) {
             heard.take(element(&mut self.ephemeral, ephemeral_kind).await.context("ephemeral messages")?)?;
         }
         ensure!(heard.dropped > 0, "no ephemeral message was dropped: the stream was never too slow");
-        let mut heard = Heard::new();
+        let mut heard = Received::new();
         while !heard.has_log(wanted) || !heard.has_text(wanted) {
             heard.take(element(&mut self.room, room_kind).await.context("the room")?)?;
         }
@@ -256,7 +256,7 @@ struct Wanted {
 }
 
 /// Everything that a subscriber has received.
-struct Heard {
+struct Received {
     posts: u64,
     replica: Replica,
     assembly: Assembly,
@@ -265,9 +265,9 @@ struct Heard {
     dropped: u64,
 }
 
-impl Heard {
-    fn new() -> Heard {
-        Heard {
+impl Received {
+    fn new() -> Received {
+        Received {
             posts: 0,
             replica: Replica::new(YjsClient(4)),
             assembly: Assembly::default(),
@@ -353,7 +353,7 @@ impl Heard {
 }
 
 async fn read_log(mut log: Subscription, posts: u64) -> Result<()> {
-    let mut heard = Heard::new();
+    let mut heard = Received::new();
     while heard.posts < posts {
         heard.take(log.next().await.context("the log ended")??.kind)?;
     }

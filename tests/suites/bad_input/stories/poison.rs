@@ -14,11 +14,11 @@ use conclave_proto::v1::{
 use prost_types::Duration;
 use tonic::Code;
 
-use super::Story;
+use super::Scenario;
 use crate::expected::refused;
-use crate::place::{Place, ROOM};
+use crate::place::{Fixture, ROOM};
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("poison among good items", Box::pin(poison_among_good_items(place))),
         ("a queue that is full", Box::pin(full_queue(place))),
@@ -27,7 +27,7 @@ pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
 }
 
 /// One item is nacked at every delivery, and another is rejected at once. Both are at the front of the queue.
-async fn poison_among_good_items(place: &Place) -> Result<()> {
+async fn poison_among_good_items(place: &Fixture) -> Result<()> {
     const GOOD: usize = 40;
     let queue = "rooms/here/queues/poisoned";
     let settings = QueueSettings { max_attempts: Some(3), ..Default::default() };
@@ -53,7 +53,7 @@ async fn poison_among_good_items(place: &Place) -> Result<()> {
             *times += 1;
             ensure!(*times == attempt, "{body:?} came {times} times by attempt {attempt}");
             settled += match body.as_str() {
-                "poison" => usize::from(give_back(&session, queue, &delivery).await? == 3),
+                "poison" => usize::from(nack_delivery(&session, queue, &delivery).await? == 3),
                 "useless" => reject(&session, queue, &delivery).await?,
                 _ => ack(&session, queue, &delivery).await?,
             };
@@ -81,7 +81,7 @@ async fn poison_among_good_items(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn full_queue(place: &Place) -> Result<()> {
+async fn full_queue(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/full";
     make(place, queue, QueueSettings { max_items: Some(3), max_bytes: Some(100), ..Default::default() }).await?;
     let send = |bodies: &[&str]| SendItemsRequest {
@@ -102,7 +102,7 @@ async fn full_queue(place: &Place) -> Result<()> {
 }
 
 /// A consumer that never acks or nacks gets only as many leases as its window allows, whatever credit it claims.
-async fn one_window(place: &Place) -> Result<()> {
+async fn one_window(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/hoarded";
     let items = vec![item("work"); 50];
     place.client.send_items(SendItemsRequest { parent: queue.into(), items, ..Default::default() }).await?;
@@ -123,14 +123,14 @@ async fn one_window(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn make(place: &Place, queue: &str, settings: QueueSettings) -> Result<()> {
+async fn make(place: &Fixture, queue: &str, settings: QueueSettings) -> Result<()> {
     let request = CreateQueueRequest { name: queue.into(), settings: Some(settings), ..Default::default() };
     place.client.create_queue(request).await?;
     Ok(())
 }
 
 /// Nacks a delivery and returns its attempt number.
-async fn give_back(session: &Session, queue: &str, delivery: &Delivery) -> Result<u32> {
+async fn nack_delivery(session: &Session, queue: &str, delivery: &Delivery) -> Result<u32> {
     let reason = "it does not agree with me".to_owned();
     let delay = Some(Duration { seconds: 0, nanos: 50_000_000 });
     let nack = NackDeliveriesRequest { reason, delay, ..nacked(queue, delivery) };
@@ -158,12 +158,12 @@ fn item(body: &str) -> NewItem {
     NewItem { body: body.to_owned().into(), ..Default::default() }
 }
 
-async fn size(place: &Place, queue: &str) -> Result<u64> {
+async fn size(place: &Fixture, queue: &str) -> Result<u64> {
     let request = GetQueueRequest { name: queue.into(), ..Default::default() };
     Ok(place.client.get_queue(request).await?.queue.context("no queue")?.size)
 }
 
-async fn leased(place: &Place, queue: &str) -> Result<u64> {
+async fn leased(place: &Fixture, queue: &str) -> Result<u64> {
     let request = GetQueueRequest { name: queue.into(), ..Default::default() };
     Ok(place.client.get_queue(request).await?.queue.context("no queue")?.leased_count)
 }

@@ -14,13 +14,13 @@ use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use tonic::Code;
 
-use super::{Story, hello, served};
+use super::{Scenario, hello, served};
 use crate::calls::messages::{RECEIVE_EPHEMERAL, ephemeral, listen, message};
 use crate::calls::participants::{ATTACH, DETACH, attach, detach};
 use crate::expected::{Expected, invalid, nobody, refused};
-use crate::place::{Place, ROOM, make_room};
+use crate::place::{Fixture, ROOM, make_room};
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("a participant name that is held", Box::pin(name_held(place))),
         ("a participant of another identity", Box::pin(another_identity(place))),
@@ -32,7 +32,7 @@ fn held(name: &str) -> Expected {
     refused(Code::AlreadyExists, Reason::ParticipantNameHeld).with("participant", name)
 }
 
-async fn name_held(place: &Place) -> Result<()> {
+async fn name_held(place: &Fixture) -> Result<()> {
     let name = "admin#desk";
     let (mut holder, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let attached = attached(&mut holder, 1, name).await?;
@@ -56,7 +56,7 @@ async fn name_held(place: &Place) -> Result<()> {
     served(&mut other, 3).await
 }
 
-async fn another_identity(place: &Place) -> Result<()> {
+async fn another_identity(place: &Fixture) -> Result<()> {
     let name = "admin#phone";
     let attached = place.client.attach_participant(attach(name)).await?.participant.context("no participant")?;
     let thief = place.with("thief", Rights::admin())?;
@@ -75,7 +75,7 @@ async fn another_identity(place: &Place) -> Result<()> {
     nobody(name).check(&gone.err().context("taken out twice")?)
 }
 
-async fn too_many(place: &Place) -> Result<()> {
+async fn too_many(place: &Fixture) -> Result<()> {
     let room = "rooms/full";
     make_room(&place.client, room).await?;
     let one = |number: usize| AttachParticipantRequest { parent: room.into(), ..attach(&format!("admin#{number}")) };
@@ -102,7 +102,7 @@ async fn attached(session: &mut RawSession, sequence: u64, name: &str) -> Result
 }
 
 /// Checks that an ephemeral message to this name still reaches its participant.
-async fn still_reached(place: &Place, name: &str) -> Result<()> {
+async fn still_reached(place: &Fixture, name: &str) -> Result<()> {
     let request: SendEphemeralRequest = ephemeral(ROOM, message("still there?"), &[name]);
     let sent = place.client.send_ephemeral(request).await.context("the holder was harmed")?;
     ensure!(sent.missing.is_empty(), "{sent:?}");

@@ -6,23 +6,23 @@ use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason as Reason, OpenDoc
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_DOCUMENTS_PER_ROOM, UPDATE_PART_BYTES};
 use tonic::Code;
 
-use super::Story;
+use super::Scenario;
 use crate::calls::documents::{delete, push};
 use crate::expected::refused;
-use crate::place::{Place, make_room};
+use crate::place::{Fixture, make_room};
 use crate::updates;
 
 /// Allowance for the encoding overhead around an update's content.
 const ENVELOPE_BYTES: usize = 64;
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("more documents than a room may hold", Box::pin(too_many_documents(place))),
         ("a document over 32 MiB", Box::pin(document_too_large(place))),
     ]
 }
 
-async fn too_many_documents(place: &Place) -> Result<()> {
+async fn too_many_documents(place: &Fixture) -> Result<()> {
     let room = "rooms/library";
     make_room(&place.client, room).await?;
     let name = |number: u32| format!("{room}/documents/books/{number}");
@@ -49,7 +49,7 @@ async fn too_many_documents(place: &Place) -> Result<()> {
     Ok(())
 }
 
-async fn document_too_large(place: &Place) -> Result<()> {
+async fn document_too_large(place: &Fixture) -> Result<()> {
     let document = "rooms/elsewhere/documents/large";
     let content = UPDATE_PART_BYTES - ENVELOPE_BYTES;
     let fit = MAX_DOCUMENT_BYTES / UPDATE_PART_BYTES as u64;

@@ -9,14 +9,14 @@ use conclave_tests::raw::RawSession;
 use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tonic::Code;
 
-use super::{Story, hello};
+use super::{Scenario, hello};
 use crate::expected::{Expected, bad_name, invalid, refused};
-use crate::place::{Place, ROOM};
+use crate::place::{Fixture, ROOM};
 
 /// A resource with few events.
 const PARTICIPANTS: &str = "rooms/here/participants";
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("a subscription's number that is in use", Box::pin(number_in_use(place))),
         ("more subscriptions than a session may have", Box::pin(too_many(place))),
@@ -28,7 +28,7 @@ fn to(resource: &str) -> Subscribe {
     Subscribe { resource: resource.into(), ..Default::default() }
 }
 
-async fn number_in_use(place: &Place) -> Result<()> {
+async fn number_in_use(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     session.subscribe(1, 7, to(PARTICIPANTS));
     session.subscribe(2, 7, to("rooms/here/messages"));
@@ -44,7 +44,7 @@ async fn number_in_use(place: &Place) -> Result<()> {
     served(&mut session, 5).await
 }
 
-async fn too_many(place: &Place) -> Result<()> {
+async fn too_many(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let last = MAX_SUBSCRIPTIONS as u64;
     for number in 1..=last + 1 {
@@ -65,7 +65,7 @@ async fn too_many(place: &Place) -> Result<()> {
 
 /// Frames without a sequence number do not end the stream. A failure is reported on the subscription, and a frame for
 /// an unknown subscription is ignored.
-async fn without_a_sequence(place: &Place) -> Result<()> {
+async fn without_a_sequence(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));
     unnumbered(&mut session, 9, Body::Credit(Credit { events: u32::MAX }));

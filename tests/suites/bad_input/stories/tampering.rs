@@ -12,10 +12,10 @@ use conclave_types::{Clocks, YjsClient};
 use conclave_workload::news::{Assembly, News, ROOT, news};
 use serde_json::Value;
 
-use super::Story;
+use super::Scenario;
 use crate::calls::documents::push;
 use crate::expected::{need_sync, no_update};
-use crate::place::{Place, ROOM};
+use crate::place::{Fixture, ROOM};
 use crate::updates;
 
 /// Number of updates with missing dependencies, the same as in the measurement of yrs.
@@ -25,8 +25,8 @@ const SEEDS: [u64; 4] = [1, 2, 3, 4];
 const ROUNDS: u64 = 25;
 const EDITS_OF_A_ROUND: u32 = 40;
 
-pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
-    let mut all: Vec<(&'static str, Story<'_>)> = vec![
+pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
+    let mut all: Vec<(&'static str, Scenario<'_>)> = vec![
         ("8,000 updates whose parents are missing", Box::pin(missing_parents(place))),
         ("a run of 2^31 - 1 elements in seven bytes", Box::pin(longest_run(place))),
         ("an update that was known", Box::pin(known_updates(place))),
@@ -39,7 +39,7 @@ pub fn all(place: &Place) -> Vec<(&'static str, Story<'_>)> {
 }
 
 /// Updates with missing dependencies are refused instead of buffered, so the cost per update stays constant.
-async fn missing_parents(place: &Place) -> Result<()> {
+async fn missing_parents(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
     session.push_update(push(document, updates::letter(1))).await?;
@@ -50,24 +50,24 @@ async fn missing_parents(place: &Place) -> Result<()> {
         need_sync().check(&answer.err().context("an update without its parent was taken")?)?;
     }
     session.close().await;
-    let (described, _) = sound(place, document).await?;
+    let (described, _) = check_readable(place, document).await?;
     ensure!(described.update_count == 1, "{} updates are kept", described.update_count);
     Ok(())
 }
 
 /// A huge run is valid, because garbage collection writes such runs. Its cost must depend only on its encoded size.
-async fn longest_run(place: &Place) -> Result<()> {
+async fn longest_run(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/run";
     place.client.push_update(push(document, updates::longest_run())).await?;
     place.client.push_update(push(document, updates::letter(2))).await?;
-    let (_, clocks) = sound(place, document).await?;
+    let (_, clocks) = check_readable(place, document).await?;
     ensure!(clocks == Clocks::from([(YjsClient(1), 0x7fff_ffff), (YjsClient(2), 1)]), "{clocks:?}");
     Ok(())
 }
 
 /// Pushes an element whose parent is a letter. Validation sees only the update's bytes, so it accepts the update.
 /// Loading the document garbage-collects the element, as Yjs does.
-async fn inside_a_letter(place: &Place) -> Result<()> {
+async fn inside_a_letter(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/inside";
     let (letter, inside) = (updates::letter(1), updates::inside_a_letter(2, 1));
     for update in [&letter, &inside] {
@@ -78,11 +78,11 @@ async fn inside_a_letter(place: &Place) -> Result<()> {
         replica.apply(update)?;
     }
     ensure!(replica.clocks().len() == 2, "a reader knows of {:?}", replica.clocks());
-    sound(place, document).await.map(drop)
+    check_readable(place, document).await.map(drop)
 }
 
 /// Pushing a known update again changes nothing. An update that only partly overlaps known content is refused.
-async fn known_updates(place: &Place) -> Result<()> {
+async fn known_updates(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/known";
     let mut replica = Replica::new(YjsClient(5));
     let first = replica.insert(ROOT, 0, "known")?;
@@ -94,12 +94,12 @@ async fn known_updates(place: &Place) -> Result<()> {
     let overlapping = place.client.push_update(push(document, both)).await.err().context("a half known update")?;
     need_sync().check(&overlapping)?;
     place.client.push_update(push(document, second)).await?;
-    let (described, _) = sound(place, document).await?;
+    let (described, _) = check_readable(place, document).await?;
     ensure!(described.update_count == 2, "{} updates are kept", described.update_count);
     Ok(())
 }
 
-async fn tampered(place: &Place, seed: u64) -> Result<()> {
+async fn tampered(place: &Fixture, seed: u64) -> Result<()> {
     let document = format!("rooms/here/documents/tampered-{seed}");
     let session = Session::open(&place.client, ROOM).await?;
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
@@ -118,7 +118,7 @@ async fn tampered(place: &Place, seed: u64) -> Result<()> {
     for reason in [None, Some(Reason::UpdateInvalid), Some(Reason::NeedSync)] {
         ensure!(answers.contains_key(&reason), "seed {seed}: nothing was answered with {reason:?}: {answers:?}");
     }
-    sound(place, &document).await.with_context(|| format!("seed {seed}: {answers:?}"))?;
+    check_readable(place, &document).await.with_context(|| format!("seed {seed}: {answers:?}"))?;
     Ok(())
 }
 
@@ -196,7 +196,7 @@ async fn push_all(
 }
 
 /// Checks that the document can still be described and opened, and that a reader reaches the host's state vector.
-async fn sound(place: &Place, name: &str) -> Result<(Document, Clocks)> {
+async fn check_readable(place: &Fixture, name: &str) -> Result<(Document, Clocks)> {
     let describe = DescribeDocumentRequest { name: name.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.context("describe the document")?;
     let json: Value = serde_json::from_str(&described.json)?;
