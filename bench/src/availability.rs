@@ -96,7 +96,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Dur
             struck.push(writer);
         }
     }
-    struck.iter().for_each(|writer| writer.begin_anew());
+    struck.iter().for_each(|writer| writer.reset());
     match event {
         Event::Kill => bench.cluster.kill_host(victim)?,
         Event::Stop => bench.cluster.stop_host(victim).await?,
@@ -137,7 +137,7 @@ impl Writer {
     }
 
     /// Resets the measurement. The first gap recorded is from now to the next acknowledgement.
-    fn begin_anew(&self) {
+    fn reset(&self) {
         *self.progress.lock() = Arc::new(Progress::begin());
     }
 
@@ -163,7 +163,7 @@ async fn write(
 }
 
 /// True if all hosts have every shard, every shard has a leader, and all hosts have applied the same log index.
-pub fn is_level(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
+pub fn are_caught_up(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
     let whole = positions.iter().all(|shards| shards.len() == usize::from(SHARDS));
     positions.len() == HOSTS && whole && led == usize::from(SHARDS) && positions.windows(2).all(|two| two[0] == two[1])
 }
@@ -178,9 +178,9 @@ mod tests {
     fn hosts_are_caught_up_when_applied_indexes_match() {
         let host = |applied| (0..u32::from(SHARDS)).map(|shard| (shard, Some(applied))).collect::<BTreeMap<_, _>>();
         let shards = usize::from(SHARDS);
-        assert!(is_level(&[host(4), host(4), host(4)], shards));
-        assert!(!is_level(&[host(4), host(3), host(4)], shards));
-        assert!(!is_level(&[host(4), host(4)], shards));
-        assert!(!is_level(&[host(4), host(4), host(4)], shards - 1));
+        assert!(are_caught_up(&[host(4), host(4), host(4)], shards));
+        assert!(!are_caught_up(&[host(4), host(3), host(4)], shards));
+        assert!(!are_caught_up(&[host(4), host(4)], shards));
+        assert!(!are_caught_up(&[host(4), host(4), host(4)], shards - 1));
     }
 }

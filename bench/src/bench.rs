@@ -9,7 +9,7 @@ use conclave_tests::cluster::Cluster;
 use conclave_workload::patience::eventually;
 use tokio::time::Instant;
 
-use crate::availability::is_level;
+use crate::availability::are_caught_up;
 use crate::host_status::{Counters, HostStatus};
 use crate::load::Tally;
 use crate::probe::{Probe, Used};
@@ -45,11 +45,11 @@ impl Span {
 }
 
 fn round() -> Result<Duration> {
-    Ok(length_set()?.unwrap_or(ROUND))
+    Ok(length_from_env()?.unwrap_or(ROUND))
 }
 
 /// Returns the measurement length from `CONCLAVE_BENCH_SECONDS`, if it is set.
-pub fn length_set() -> Result<Option<Duration>> {
+pub fn length_from_env() -> Result<Option<Duration>> {
     let Ok(seconds) = std::env::var("CONCLAVE_BENCH_SECONDS") else { return Ok(None) };
     Ok(Some(Duration::from_secs(seconds.parse().context("CONCLAVE_BENCH_SECONDS is not whole seconds")?)))
 }
@@ -107,7 +107,7 @@ impl Bench {
             let read = self.hosts_read().await?;
             let led = read.iter().map(|host| host.leading).sum();
             let positions: Vec<_> = read.into_iter().map(|host| host.applied).collect();
-            anyhow::ensure!(is_level(&positions, led), "{led} of {SHARDS} shards are led, or a host is behind");
+            anyhow::ensure!(are_caught_up(&positions, led), "{led} of {SHARDS} shards are led, or a host is behind");
             Ok(())
         })
         .await

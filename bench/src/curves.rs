@@ -83,7 +83,7 @@ async fn listeners(bench: &Bench) -> Result<(Vec<Row>, Plot)> {
 async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let session = bench.sessions("shelf", 1).await?.pop().context("a session")?;
     let update = edit(&mut Replica::new(YjsClient(1)), &[Patch(0, 0, "a line of text. ".repeat(DOCUMENT_BYTES / 16))])?;
-    let mut held = Held::new(bench, "documents", "Documents of 10 KiB, open and idle");
+    let mut held = IdleCost::new(bench, "documents", "Documents of 10 KiB, open and idle");
     let (mut made, mut open) = (0, Vec::new());
     for count in DOCUMENTS {
         let names = (made..count).map(|index| format!("rooms/shelf/documents/book-{index}"));
@@ -107,7 +107,7 @@ async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
 /// Measures the cost of idle rooms, each with one queue that holds one item.
 async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let client = Arc::new(bench.cluster.client_with_room("bench", "first").await?);
-    let mut held = Held::new(bench, "rooms", "Rooms with an item each, idle");
+    let mut held = IdleCost::new(bench, "rooms", "Rooms with an item each, idle");
     let mut made = 0;
     for count in ROOMS {
         let make = |index: usize| {
@@ -126,7 +126,7 @@ async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
 }
 
 /// Memory and CPU use of an idle cluster as the number of rooms or documents grows.
-struct Held<'a> {
+struct IdleCost<'a> {
     bench: &'a Bench,
     what: &'static str,
     work: String,
@@ -135,11 +135,11 @@ struct Held<'a> {
     rows: Vec<Row>,
 }
 
-impl<'a> Held<'a> {
-    fn new(bench: &'a Bench, what: &'static str, work: &str) -> Held<'a> {
+impl<'a> IdleCost<'a> {
+    fn new(bench: &'a Bench, what: &'static str, work: &str) -> IdleCost<'a> {
         let plot = |figure: &str, unit: &str| Plot::new(&format!("{figure}-over-{what}"), work, what, unit);
         let (memory, processor) = (plot("memory", "MiB resident"), plot("processor", "% of a core"));
-        Held { bench, what, work: work.to_owned(), memory, processor, rows: Vec::new() }
+        IdleCost { bench, what, work: work.to_owned(), memory, processor, rows: Vec::new() }
     }
 
     async fn look(&mut self, count: usize) -> Result<()> {

@@ -71,7 +71,7 @@ pub enum Payload {
     Same,
     /// Incompressible bytes. Used for comparisons with other systems and for sizes on disk, because Conclave's SST
     /// files are compressed.
-    Noise,
+    Incompressible,
 }
 
 /// A source of item bodies.
@@ -84,14 +84,14 @@ pub struct Bodies {
 
 impl Bodies {
     /// Size of the random pool: large enough that no body repeats within a block or window of the compressors in use.
-    const NOISE_BYTES: usize = 1 << 20;
+    const RANDOM_POOL_BYTES: usize = 1 << 20;
     /// Minimum number of distinct bodies in the pool, which matters for large items.
-    const LEAST_NOISE_ITEMS: usize = 64;
+    const MIN_POOL_ITEMS: usize = 64;
 
     pub fn of(payload: Payload) -> Bodies {
         match payload {
             Payload::Same => Bodies { bytes: Bytes::from_static(&[0x5a; ITEM_BYTES]), item_bytes: ITEM_BYTES, next: 0 },
-            Payload::Noise => Bodies::incompressible(ITEM_BYTES),
+            Payload::Incompressible => Bodies::incompressible(ITEM_BYTES),
         }
     }
 
@@ -99,8 +99,8 @@ impl Bodies {
     pub fn incompressible(item_bytes: usize) -> Bodies {
         /// Gives each client different random bytes.
         static SEED: AtomicU64 = AtomicU64::new(0);
-        let items = (Self::NOISE_BYTES / item_bytes).max(Self::LEAST_NOISE_ITEMS);
-        let bytes = noise(SEED.fetch_add(1, Ordering::Relaxed), items * item_bytes);
+        let items = (Self::RANDOM_POOL_BYTES / item_bytes).max(Self::MIN_POOL_ITEMS);
+        let bytes = incompressible_bytes(SEED.fetch_add(1, Ordering::Relaxed), items * item_bytes);
         Bodies { bytes, item_bytes, next: 0 }
     }
 
@@ -112,7 +112,7 @@ impl Bodies {
 }
 
 /// Returns incompressible pseudo-random bytes.
-pub fn noise(seed: u64, bytes: usize) -> Bytes {
+pub fn incompressible_bytes(seed: u64, bytes: usize) -> Bytes {
     let mut state = seed;
     let mut next = || {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 
 use crate::bench::{Bench, SHARDS};
-use crate::load::noise;
+use crate::load::incompressible_bytes;
 use crate::report::{Row, Target};
 
 const STATE_BYTES: u64 = 1 << 30;
@@ -61,7 +61,7 @@ async fn fill(session: Session, room: u64) -> Result<()> {
     let mut flying = FuturesOrdered::new();
     let items = STATE_BYTES / ROOMS as u64 / ITEM_BYTES as u64;
     for item in 0..items {
-        let body = noise(room << 32 | item, ITEM_BYTES);
+        let body = incompressible_bytes(room << 32 | item, ITEM_BYTES);
         flying.push_back(session.send_items(SendItemsRequest {
             parent: format!("rooms/full-{room}/queues/items"),
             items: vec![NewItem { body, ..Default::default() }],

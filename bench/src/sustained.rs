@@ -22,9 +22,9 @@ use tokio::time::timeout;
 
 pub use cluster::{Consumed, Consumers, Rooms, Sender};
 
-use crate::bench::{Bench, length_set};
+use crate::bench::{Bench, length_from_env};
 use crate::host_status::{Counters, elections};
-use crate::usage::{MachineUsage, Others};
+use crate::usage::{BackgroundLoad, MachineUsage};
 use crate::{RESULTS, report};
 use phase::{Interval, Pace, Phase, Plan};
 use rows::Measured;
@@ -41,7 +41,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(10);
 const LOG_LINES: usize = 20;
 
 /// Results of a phase, with the cluster readings taken during it.
-pub struct Loaded {
+pub struct PhaseResult {
     phase: Phase,
     /// `None` for a workload without consumers.
     consumed: Option<Consumed>,
@@ -57,7 +57,7 @@ pub struct Loaded {
 #[expect(clippy::print_stdout, reason = "a run of an hour shows its progress")]
 pub async fn run(arguments: &[String]) -> Result<()> {
     let options = Options::parse(arguments)?;
-    let set = length_set()?;
+    let set = length_from_env()?;
     let works: Vec<Work> = options.only.map_or_else(|| Work::all().collect(), |work| vec![work]);
     let mut measured = Vec::new();
     let mut failed = Vec::new();
@@ -117,11 +117,11 @@ impl Load<'_> {
         length: Duration,
         pace: Pace,
         backlog: u64,
-    ) -> Result<(Loaded, Vec<Sender>)> {
+    ) -> Result<(PhaseResult, Vec<Sender>)> {
         let batch = self.work.batch();
         let before = self.status().await?;
-        let others = Others::begin(&self.bench.processes(None)?)?;
-        self.watcher.begin_anew();
+        let others = BackgroundLoad::begin(&self.bench.processes(None)?)?;
+        self.watcher.reset();
         if let Some(consumers) = self.consumers {
             consumers.take();
         }
@@ -146,7 +146,7 @@ impl Load<'_> {
         if let Some(failure) = readings.failure {
             bail!("{failure}\n{}", self.bench.cluster.last_lines(LOG_LINES));
         }
-        let loaded = Loaded {
+        let loaded = PhaseResult {
             phase,
             consumed: self.consumers.map(Consumers::take),
             others: others.share()?,

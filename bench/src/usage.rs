@@ -121,17 +121,17 @@ impl MachineUsage {
 
 /// Baseline readings for computing the CPU share of processes that are not part of the benchmark.
 #[derive(Debug, Clone)]
-pub struct Others {
+pub struct BackgroundLoad {
     measured: Usage,
     machine: MachineUsage,
 }
 
-impl Others {
-    pub fn begin(measured: &[(String, u32)]) -> Result<Others> {
-        Ok(Others { measured: Usage::read(measured)?, machine: MachineUsage::read()? })
+impl BackgroundLoad {
+    pub fn begin(measured: &[(String, u32)]) -> Result<BackgroundLoad> {
+        Ok(BackgroundLoad { measured: Usage::read(measured)?, machine: MachineUsage::read()? })
     }
 
-    /// Returns the CPU share of unrelated processes since [`Others::begin`], from 0 to 1.
+    /// Returns the CPU share of unrelated processes since [`BackgroundLoad::begin`], from 0 to 1.
     pub fn share(&self) -> Result<f64> {
         self.machine.share_of_others(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
     }

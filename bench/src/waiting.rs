@@ -88,7 +88,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
 /// Fills the queue of a room.
 async fn filled(bench: &Bench, room: &str, items: usize) -> Result<()> {
     let sender = bench.sessions(room, 1).await?.pop().context("a session")?;
-    fill(sender, room, QUEUE, items, Payload::Noise).await
+    fill(sender, room, QUEUE, items, Payload::Incompressible).await
 }
 
 /// Receive latencies of one round, and the CPU share of unrelated processes.
@@ -103,7 +103,7 @@ async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
     let processes = bench.processes(None)?;
     let mut readings = None;
-    let mut bodies = Bodies::of(Payload::Noise);
+    let mut bodies = Bodies::of(Payload::Incompressible);
     while Instant::now() < tally.span.until {
         if readings.is_none() && tally.span.holds(Instant::now()) {
             readings = Some((Usage::read(&processes)?, MachineUsage::read()?));

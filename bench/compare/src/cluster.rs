@@ -48,12 +48,12 @@ pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, pro
 }
 
 /// Time limit for filling a queue. A system that is too slow to fill it has fewer items to receive.
-const FILLED_WITHIN: Duration = Duration::from_secs(30);
+const FILL_TIME_LIMIT: Duration = Duration::from_secs(30);
 const FILL_WINDOW: usize = 1_024;
 
 /// Fills a queue for a receive round, stopping at the time limit. Returns the number of items sent.
 pub async fn fill(client: &mut impl Sender) -> Result<usize> {
-    let until = Instant::now() + FILLED_WITHIN;
+    let until = Instant::now() + FILL_TIME_LIMIT;
     let (mut flying, mut sent) = (FuturesOrdered::new(), 0);
     while sent < ITEMS && Instant::now() < until {
         if flying.len() == FILL_WINDOW

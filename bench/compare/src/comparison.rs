@@ -16,7 +16,7 @@ use crate::work::{System, WORKS, Work};
 /// Usual number of rounds.
 pub const ROUNDS: usize = 5;
 /// Time limit for one system's run in a round; a system that exceeds it counts as hung.
-const TURN_WITHIN: Duration = Duration::from_secs(10 * 60);
+const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Results of one system, one element per round.
 pub struct Turns<S, T> {
@@ -50,7 +50,7 @@ pub async fn in_turn<S: Copy, T>(
         for turns in &mut all {
             let name = name(turns.system);
             println!("round {round} of {rounds}: {name}");
-            let turn = tokio::time::timeout(TURN_WITHIN, turn(turns.system)).await;
+            let turn = tokio::time::timeout(TURN_TIMEOUT, turn(turns.system)).await;
             turns.turns.push(turn.with_context(|| format!("{name} does not end its turn"))?.context(name)?);
         }
     }

@@ -64,7 +64,7 @@ async fn run(what: &str) -> Result<()> {
     }
     let rows = match what {
         "nats" if before::is_asked() => comparison::run(&[System::Before]).await?,
-        "nats" => comparison::run(&[System::Nats(Fsync::AsItComes), System::Nats(Fsync::Always)]).await?,
+        "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),

@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
-use crate::servers::{SERVERS, all_run, listens, processes, start};
+use crate::servers::{SERVERS, ensure_running, listens, processes, start};
 
 /// Environment variable with the path of the NATS server binary, which `cargo xtask bench nats` builds.
 const BINARY: &str = "CONCLAVE_NATS_SERVER";
@@ -40,7 +40,7 @@ const MAX_ACK_PENDING: i64 = 4_096;
 /// The fsync policy of the NATS servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fsync {
-    AsItComes,
+    ServerDefault,
     Always,
 }
 
@@ -79,7 +79,7 @@ impl Nats {
         for address in &addresses {
             eventually("a server of NATS", || async { listens(address) }).await?;
         }
-        all_run(&mut servers)?;
+        ensure_running(&mut servers)?;
         Ok(Nats { servers, addresses, _folder: folder })
     }
 
@@ -132,7 +132,7 @@ fn configuration(name: &str, address: &str, index: usize, routes: &[String], sto
     let route = &routes[index];
     let all: Vec<_> = routes.iter().map(|route| format!("\"nats://{route}\"")).collect();
     let sync = match fsync {
-        Fsync::AsItComes => "",
+        Fsync::ServerDefault => "",
         Fsync::Always => ", sync_interval: always",
     };
     format!(
@@ -183,7 +183,11 @@ struct Publisher {
 
 impl Publisher {
     fn new(client: Client, subject: &str) -> Publisher {
-        Publisher { context: jetstream::new(client), subject: subject.into(), bodies: Bodies::of(Payload::Noise) }
+        Publisher {
+            context: jetstream::new(client),
+            subject: subject.into(),
+            bodies: Bodies::of(Payload::Incompressible),
+        }
     }
 }
 

@@ -25,10 +25,10 @@ impl Ours {
 
 impl Cluster for Ours {
     async fn send(&self, queue: &str, clients: usize, window: usize) -> Result<Round> {
-        send::round(&self.bench, queue, clients, window, Payload::Noise).await
+        send::round(&self.bench, queue, clients, window, Payload::Incompressible).await
     }
 
     async fn receive(&self, queue: &str) -> Result<Round> {
-        receive::round(&self.bench, queue, Payload::Noise).await
+        receive::round(&self.bench, queue, Payload::Incompressible).await
     }
 }

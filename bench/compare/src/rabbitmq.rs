@@ -32,7 +32,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
-use crate::servers::{BOUND_TO_US, SERVERS, all_run, listens, processes, start};
+use crate::servers::{KILL_WITH_PARENT, SERVERS, ensure_running, listens, processes, start};
 
 /// Install directory of the Debian package. The server is in a subfolder named after its version.
 const INSTALLED: &str = "/usr/lib/rabbitmq/lib";
@@ -61,7 +61,7 @@ fn installed() -> Result<PathBuf> {
 pub struct RabbitMq {
     nodes: Vec<Process>,
     addresses: Vec<String>,
-    surroundings: Surroundings,
+    surroundings: NodeEnvironment,
     /// Dropped after the nodes, which need it to find each other.
     _port_mapper: Process,
     /// Dropped last, after all processes have stopped.
@@ -69,7 +69,7 @@ pub struct RabbitMq {
 }
 
 /// Environment shared by all RabbitMQ nodes and `rabbitmqctl`.
-struct Surroundings {
+struct NodeEnvironment {
     programs: PathBuf,
     home: PathBuf,
     mapper_port: String,
@@ -86,14 +86,14 @@ impl RabbitMq {
         eventually("the Erlang port mapper", || async { listens(&mapper_address) }).await?;
 
         let programs = installed()?.join("sbin");
-        let surroundings = Surroundings { programs, home: folder.path().to_owned(), mapper_port };
+        let surroundings = NodeEnvironment { programs, home: folder.path().to_owned(), mapper_port };
         surroundings.write_cookie()?;
         let mut nodes = Vec::with_capacity(SERVERS);
         // The other nodes join the first node, so it must be running before they start.
         for (index, address) in addresses.iter().enumerate() {
             nodes.push(surroundings.start_node(index, address)?);
             eventually("a node of RabbitMQ", || async { listens(address) }).await?;
-            all_run(&mut nodes)?;
+            ensure_running(&mut nodes)?;
         }
         Ok(RabbitMq { nodes, addresses, surroundings, _port_mapper: port_mapper, _folder: folder })
     }
@@ -122,7 +122,7 @@ fn node_name(index: usize) -> String {
     format!("compare-{index}@localhost")
 }
 
-impl Surroundings {
+impl NodeEnvironment {
     /// Writes the Erlang cookie that authenticates nodes and commands. Erlang rejects a cookie that other users can
     /// read.
     fn write_cookie(&self) -> Result<()> {
@@ -173,7 +173,7 @@ impl Surroundings {
 
     /// Fails unless the queue's leader reports that all nodes are online and have a replica of the queue.
     fn check_queue(&self, name: &str) -> Result<()> {
-        let [program, bound @ ..] = BOUND_TO_US;
+        let [program, bound @ ..] = KILL_WITH_PARENT;
         let mut command = Command::new(program);
         command.args(bound).arg(self.programs.join("rabbitmqctl")).args([
             "--node",
@@ -243,7 +243,12 @@ impl Publisher {
     async fn new(connection: Connection, queue: &str) -> Result<Publisher> {
         let channel = connection.create_channel().await?;
         channel.confirm_select(ConfirmSelectOptions::default()).await?;
-        Ok(Publisher { channel, queue: queue.into(), bodies: Bodies::of(Payload::Noise), _connection: connection })
+        Ok(Publisher {
+            channel,
+            queue: queue.into(),
+            bodies: Bodies::of(Payload::Incompressible),
+            _connection: connection,
+        })
     }
 }
 

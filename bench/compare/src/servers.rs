@@ -11,14 +11,14 @@ use crate::cluster::Processes;
 /// Number of servers in another system's cluster; equals the number of Conclave hosts.
 pub const SERVERS: usize = 3;
 /// Command prefix that makes the kernel kill the command when this program exits for any reason.
-pub const BOUND_TO_US: [&str; 3] = ["setpriv", "--pdeathsig", "KILL"];
+pub const KILL_WITH_PARENT: [&str; 3] = ["setpriv", "--pdeathsig", "KILL"];
 
 /// Starts a process that ends when it is dropped, and also when this program is killed.
 ///
 /// The command must be or exec the server itself, without an intermediate process.
 pub fn start(name: &str, command: &[&str], environment: &[(&str, String)], folder: &Path) -> Result<Process> {
     let launch = Launch {
-        command: BOUND_TO_US.iter().chain(command).map(|word| (*word).to_owned()).collect(),
+        command: KILL_WITH_PARENT.iter().chain(command).map(|word| (*word).to_owned()).collect(),
         environment: environment.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect(),
     };
     let mut process = Process::new(name.to_owned(), launch, folder.join(format!("{name}.log")));
@@ -32,7 +32,7 @@ pub fn listens(address: &str) -> Result<()> {
 }
 
 /// Fails if a server has exited, with the tail of that server's log.
-pub fn all_run(servers: &mut [Process]) -> Result<()> {
+pub fn ensure_running(servers: &mut [Process]) -> Result<()> {
     for server in servers {
         if let Some(status) = server.ended()? {
             let log = server.log();

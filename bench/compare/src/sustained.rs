@@ -12,11 +12,11 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use conclave_bench::bench::{Bench, length_set};
+use conclave_bench::bench::{Bench, length_from_env};
 use conclave_bench::report::Row;
 use conclave_bench::sustained::phase::{self, BatchSender, Interval, Pace, Phase, Plan};
 use conclave_bench::sustained::work::{BATCHES, Batch};
-use conclave_bench::usage::Others;
+use conclave_bench::usage::BackgroundLoad;
 
 use crate::cluster::Processes;
 use crate::comparison::in_turn;
@@ -27,7 +27,7 @@ use crate::work::System;
 const ROUNDS: usize = 1;
 const LENGTH: Duration = Duration::from_secs(30);
 /// Conclave runs between the two NATS configurations, so that it is close in time to both.
-const ORDER: [System; 3] = [System::Nats(Fsync::AsItComes), System::Ours, System::Nats(Fsync::Always)];
+const ORDER: [System; 3] = [System::Nats(Fsync::ServerDefault), System::Ours, System::Nats(Fsync::Always)];
 
 /// A running system.
 pub trait Site {
@@ -88,8 +88,8 @@ async fn all_sizes(site: impl Site) -> Result<Vec<Sent>> {
 async fn size(site: &impl Site, prefix: &str, batch: Batch) -> Result<Sent> {
     let queues = site.create(prefix).await?;
     let consumers = queues.consumers();
-    let others = Others::begin(&site.processes()?)?;
-    let plan = Plan { batch, length: length_set()?.unwrap_or(LENGTH), pace: Pace::Closed };
+    let others = BackgroundLoad::begin(&site.processes()?)?;
+    let plan = Plan { batch, length: length_from_env()?.unwrap_or(LENGTH), pace: Pace::Closed };
     let watch = |interval: &Interval| {
         println!("{:<8} {interval}", batch.to_string());
         ControlFlow::Continue(())

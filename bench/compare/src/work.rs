@@ -38,7 +38,7 @@ impl System {
         match self {
             System::Ours => OURS,
             System::Before => before::NAME,
-            System::Nats(Fsync::AsItComes) => "nats",
+            System::Nats(Fsync::ServerDefault) => "nats",
             System::Nats(Fsync::Always) => "nats, synced",
             System::RabbitMq => "rabbitmq",
         }
@@ -57,7 +57,7 @@ impl System {
     pub fn fsync(self) -> &'static str {
         match self {
             System::Ours | System::Before => "majority",
-            System::Nats(Fsync::AsItComes) => "none; every 2 minutes",
+            System::Nats(Fsync::ServerDefault) => "none; every 2 minutes",
             System::Nats(Fsync::Always) => "majority, sync_interval: always",
             System::RabbitMq => "majority",
         }
@@ -98,8 +98,8 @@ impl Work {
     pub fn gate(self, peer: System) -> Option<Target> {
         match (peer, self) {
             (System::Before, work) => Some(if work.is_sequential() { before::LATENCY } else { before::RATE }),
-            (System::Nats(Fsync::AsItComes), Work::Receive) => Some(Target::AtLeast(1.5)),
-            (System::Nats(Fsync::AsItComes), work) if !work.is_sequential() => Some(Target::AtLeast(1.0)),
+            (System::Nats(Fsync::ServerDefault), Work::Receive) => Some(Target::AtLeast(1.5)),
+            (System::Nats(Fsync::ServerDefault), work) if !work.is_sequential() => Some(Target::AtLeast(1.0)),
             (System::RabbitMq, Work::Send { clients: 1, window: 1 }) => Some(Target::AtMost(1.0)),
             (System::RabbitMq, Work::Send { .. }) => Some(Target::AtLeast(4.0)),
             _ => None,

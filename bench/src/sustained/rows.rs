@@ -1,7 +1,7 @@
 //! Builds a workload's result rows: its maximum rate, the results at 70% of that rate, and their targets.
 
 use super::work::{BACKLOG_BYTES, Work};
-use super::{Consumed, Loaded};
+use super::{Consumed, PhaseResult};
 use crate::report::{Row, Target};
 
 const HIGHEST: &str = "batches, one at a time";
@@ -18,8 +18,8 @@ const SST_FILES: f64 = 300.0;
 /// Results of both phases of a workload.
 pub struct Measured {
     pub work: Work,
-    pub highest: Loaded,
-    pub paced: Loaded,
+    pub highest: PhaseResult,
+    pub paced: PhaseResult,
 }
 
 impl Measured {
@@ -39,7 +39,7 @@ impl Measured {
         Row::new(work, &self.work.to_string(), value, unit)
     }
 
-    fn figures(&self, work: &str, loaded: &Loaded) -> Row {
+    fn figures(&self, work: &str, loaded: &PhaseResult) -> Row {
         let mut detail = format!("{}; {} elections", loaded.phase.summary(self.work.batch()), loaded.elections);
         if let Some(Consumed { acks, items }) = &loaded.consumed {
             let sent = loaded.phase.calls.acknowledged * self.work.batch().items as u64;
@@ -91,12 +91,12 @@ mod tests {
     use super::super::watcher::Readings;
     use super::*;
 
-    fn loaded(calls: Calls, elections: u64) -> Loaded {
+    fn loaded(calls: Calls, elections: u64) -> PhaseResult {
         let phase = Phase { calls, seconds: 10.0, intervals: Vec::new(), ended_early: None };
-        Loaded { phase, consumed: None, elections, readings: Readings::default(), others: 0.0, most_stolen: 0.0 }
+        PhaseResult { phase, consumed: None, elections, readings: Readings::default(), others: 0.0, most_stolen: 0.0 }
     }
 
-    fn missed(paced: Loaded) -> Vec<String> {
+    fn missed(paced: PhaseResult) -> Vec<String> {
         let measured = Measured { work: Work::Backlog, highest: loaded(Calls::default(), 9), paced };
         let is_missed = |row: &Row| row.target.is_some_and(|target| !target.is_met(row.value));
         let figure = |row: Row| row.work.trim_start_matches(PACED).trim_start_matches(": ").to_owned();

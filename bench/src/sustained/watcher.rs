@@ -25,7 +25,7 @@ pub struct Sample {
     pub free_disk_bytes: u64,
 }
 
-/// The last sample, and the peak values since [`Watcher::begin_anew`].
+/// The last sample, and the peak values since [`Watcher::reset`].
 #[derive(Debug, Clone, Default)]
 pub struct Readings {
     pub last: Sample,
@@ -88,7 +88,7 @@ impl Watcher {
     }
 
     /// Resets the peak values.
-    pub fn begin_anew(&self) {
+    pub fn reset(&self) {
         let mut readings = self.readings.lock();
         let last = readings.last;
         *readings = Readings { failure: readings.failure.take(), ..Readings::default() };

@@ -46,7 +46,7 @@ fn update_of(line: &str) -> Bytes {
 pub fn typed() -> Vec<Bytes> {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(PathBuf::from(folder).join(TRACE)).expect("a recorded trace"),
-        None => made_up(),
+        None => generated_typing(),
     }
 }
 
@@ -69,7 +69,7 @@ fn patch(patch: &Value) -> Edit {
 }
 
 /// Generates typing updates: mostly appends, with some edits at random positions and some deletions.
-fn made_up() -> Vec<Bytes> {
+fn generated_typing() -> Vec<Bytes> {
     const WORDS: [&str; 6] = ["a", "e", " ", "the ", "𝄞", "Größe"];
     let (mut random, mut replica) = (Random::new(0x5eed), Replica::new(YjsClient(2_718_281_828)));
     // Track each character's UTF-16 length, because an edit that splits a character is rejected.

@@ -14,7 +14,7 @@ use crate::worker::{BROKEN, DONE, Length, Progress};
 /// Number of findings after which a target is abandoned, because more would add no information.
 const MAX_FINDINGS: usize = 8;
 /// Maximum bytes of a crashed worker's stderr to report.
-const MAX_LAST_WORDS: usize = 300;
+const MAX_STDERR_BYTES: usize = 300;
 /// Maximum buffered lines of a worker's output.
 const MAX_LINES: usize = 16;
 
@@ -58,9 +58,9 @@ pub fn run(plan: &Plan, target: &str) -> Result<Tally> {
     let mut seed = plan.seed;
     loop {
         let left = plan.length.after(tally.progress.inputs, began.elapsed());
-        let (progress, death) = try_once(plan, target, seed, left)?;
+        let (progress, crash) = try_once(plan, target, seed, left)?;
         tally.add(progress);
-        let Some((input, what)) = death else { break };
+        let Some((input, what)) = crash else { break };
         tally.findings.push(Finding { target: target.to_owned(), seed, input, what });
         let left = plan.length.after(tally.progress.inputs, began.elapsed());
         if tally.findings.len() >= MAX_FINDINGS || left.is_over() {
@@ -82,10 +82,10 @@ impl Tally {
 }
 
 /// The input that a worker was running when it failed, and the reason.
-type Death = (Option<Input>, String);
+type Crash = (Option<Input>, String);
 
 /// Runs one worker. Returns its progress, and its failure if it ended early.
-fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Death>)> {
+fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Crash>)> {
     let current = plan.folder.join(format!("{target}.input"));
     let words = plan.folder.join(format!("{target}.stderr"));
     let mut command = Command::new(&plan.program);
@@ -104,7 +104,7 @@ fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Pro
         End::Done if status.success() => return Ok((heard.progress, None)),
         End::Broken(what) => what,
         End::Silent => format!("it did not come back within {:?}", plan.patience),
-        End::Done | End::Closed => format!("the process died: {}", last_words(status, &words)),
+        End::Done | End::Closed => format!("the process died: {}", exit_description(status, &words)),
     };
     let input = std::fs::read(&current).ok().and_then(|bytes| Input::decode(&bytes));
     Ok((heard.progress, Some((input, what))))
@@ -119,12 +119,12 @@ enum End {
     Silent,
 }
 
-struct Heard {
+struct WorkerReport {
     progress: Progress,
     end: End,
 }
 
-fn listen(lines: &Receiver<String>, patience: Duration) -> Heard {
+fn listen(lines: &Receiver<String>, patience: Duration) -> WorkerReport {
     let mut progress = Progress::default();
     let end = loop {
         match lines.recv_timeout(patience) {
@@ -137,7 +137,7 @@ fn listen(lines: &Receiver<String>, patience: Duration) -> Heard {
             Err(RecvTimeoutError::Timeout) => break End::Silent,
         }
     };
-    Heard { progress, end }
+    WorkerReport { progress, end }
 }
 
 /// Reads the worker's output lines on a thread, which ends when the output closes.
@@ -152,9 +152,9 @@ fn lines_of(child: &mut Child) -> Result<Receiver<String>> {
     Ok(received)
 }
 
-fn last_words(status: ExitStatus, words: &Path) -> String {
+fn exit_description(status: ExitStatus, words: &Path) -> String {
     let words = std::fs::read(words).unwrap_or_default();
     let words = String::from_utf8_lossy(&words).split_whitespace().collect::<Vec<_>>().join(" ");
-    let end = words.floor_char_boundary(MAX_LAST_WORDS);
+    let end = words.floor_char_boundary(MAX_STDERR_BYTES);
     format!("{status}: {}", &words[..end])
 }

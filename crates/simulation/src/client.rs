@@ -17,7 +17,7 @@ use conclave_workload::patience::eventually;
 use crate::clock::MachineClock;
 use crate::machine::Settings;
 use crate::plan::Plan;
-use crate::run::Stage;
+use crate::run::SharedState;
 use crate::wire;
 
 const PARTICIPANTS: usize = 4;
@@ -32,14 +32,14 @@ pub struct Load {
     pub clock: MachineClock,
 }
 
-pub async fn run(load: Load, stage: Arc<Stage>) -> turmoil::Result {
+pub async fn run(load: Load, stage: Arc<SharedState>) -> turmoil::Result {
     let history = played(&load, &stage).await;
     *stage.history.lock() = Some(history);
     // Keep the node running so that the simulation driver can read its results.
     std::future::pending().await
 }
 
-async fn played(load: &Load, stage: &Stage) -> Result<History> {
+async fn played(load: &Load, stage: &SharedState) -> Result<History> {
     let settings = &load.settings;
     let meta = MetaClient::over(settings.network.clone(), settings.token.clone());
     let table = TableClient::start_with(settings.hosts.clone(), meta);
@@ -63,7 +63,7 @@ async fn played(load: &Load, stage: &Stage) -> Result<History> {
         ..load::Load::new(plan.rooms, plan.seed)
     };
     if let Some(expiries) = plan.expiries {
-        return let_leases_end(clients, what, expiries, stage).await;
+        return run_lease_expiry_load(clients, what, expiries, stage).await;
     }
     let mut workload = Workload::start(clients, what).await?;
     *stage.faults.lock() = Some(workload.faults());
@@ -80,14 +80,19 @@ async fn played(load: &Load, stage: &Stage) -> Result<History> {
 }
 
 /// Runs the lease expiry workload. Faults continue until `wanted` leases have expired.
-async fn let_leases_end(clients: Vec<Client>, what: load::Load, wanted: u64, stage: &Stage) -> Result<History> {
+async fn run_lease_expiry_load(
+    clients: Vec<Client>,
+    what: load::Load,
+    wanted: u64,
+    stage: &SharedState,
+) -> Result<History> {
     let expiries = Expiries::start(clients, what, wanted).await?;
     *stage.faults.lock() = Some(expiries.faults());
     let ended = expiries.ended();
     let mut stop = stage.stop.subscribe();
     let enough = async {
         ended.enough().await;
-        stage.harmed_enough.store(true, Ordering::Relaxed);
+        stage.has_enough_faults.store(true, Ordering::Relaxed);
         std::future::pending().await
     };
     tokio::select! {

@@ -17,10 +17,10 @@ use committed::Committed;
 use progress::Progress;
 
 /// A replica's status, with the machine and process that reported it.
-pub struct Sight<'a> {
+pub struct Observation<'a> {
     pub machine: &'a str,
     /// Number of the process on that machine, which grows with each restart.
-    pub life: u64,
+    pub incarnation: u64,
     pub replica: &'a GroupStatus,
 }
 
@@ -37,8 +37,9 @@ impl Invariants {
         let mut found = Vec::new();
         for machine in machines {
             for replica in machine.replicas() {
-                let sight = Sight { machine: &machine.name, life: machine.life(), replica: &replica };
-                found.extend(order::check(&sight));
+                let observation =
+                    Observation { machine: &machine.name, incarnation: machine.incarnation(), replica: &replica };
+                found.extend(order::check(&observation));
                 // A fatal error is expected if the disk is full; that process is about to be stopped.
                 let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_refused());
                 found.extend(
@@ -46,7 +47,7 @@ impl Invariants {
                         format!("{}, group {}: the replica broke: {reason}", machine.name, replica.group.0)
                     }),
                 );
-                found.extend(self.progress.check(&sight));
+                found.extend(self.progress.check(&observation));
             }
         }
         found

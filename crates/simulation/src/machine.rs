@@ -168,7 +168,7 @@ impl Machine {
     }
 
     /// Returns the number of host processes started on this machine so far.
-    pub fn life(&self) -> u64 {
+    pub fn incarnation(&self) -> u64 {
         self.lives.load(Ordering::Relaxed)
     }
 

@@ -35,11 +35,11 @@ const TWO_HOURS_MS: i64 = 7_200_000;
 struct Active {
     kind: Kind,
     ends: Duration,
-    harm: Harm,
+    harm: FaultState,
     begun: Option<Begun>,
 }
 
-enum Harm {
+enum FaultState {
     /// Hosts that are down, and the number of further crashes planned for them.
     Down {
         hosts: Vec<usize>,
@@ -123,11 +123,11 @@ impl Nemesis {
     pub fn heal(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
         for active in &mut self.active {
             match &mut active.harm {
-                Harm::Down { again, .. } => *again = 0,
-                Harm::Up { .. } => active.harm = Harm::Passed,
+                FaultState::Down { again, .. } => *again = 0,
+                FaultState::Up { .. } => active.harm = FaultState::Passed,
                 _ => {}
             }
-            if !matches!(active.harm, Harm::Draining { .. }) {
+            if !matches!(active.harm, FaultState::Draining { .. }) {
                 active.ends = now;
             }
         }
@@ -156,7 +156,7 @@ impl Nemesis {
 
     /// Advances a fault and heals it if its time is over. Returns true once it is fully healed.
     fn is_over(&mut self, sim: &mut Sim<'_>, active: &mut Active, now: Duration) -> bool {
-        if let Harm::Draining { host, down } = &mut active.harm {
+        if let FaultState::Draining { host, down } = &mut active.harm {
             let name = &self.machines[*host].name;
             if !*down && (!sim.is_host_running(name.as_str()) || now > active.ends + DRAIN_WITHIN) {
                 // The host has exited, or takes so long that an operator would kill it.
@@ -171,14 +171,14 @@ impl Nemesis {
             sim.bounce(name.as_str());
             return true;
         }
-        if let Harm::FullDisk { host, start_at } = &mut active.harm {
+        if let FaultState::FullDisk { host, start_at } = &mut active.harm {
             self.supervise(sim, *host, start_at, now);
         }
         if now < active.ends {
             return false;
         }
         match &active.harm {
-            Harm::FullDisk { host, start_at } => {
+            FaultState::FullDisk { host, start_at } => {
                 let (host, is_down) = (*host, start_at.is_some());
                 self.machines[host].disk.free();
                 // Often crash the process too, before it has synced the writes that have just succeeded.
@@ -187,11 +187,11 @@ impl Nemesis {
                         self.take_down(sim, host);
                     }
                     active.ends = now + self.dice.time(DOWN_FOR);
-                    active.harm = Harm::Down { hosts: vec![host], again: 0 };
+                    active.harm = FaultState::Down { hosts: vec![host], again: 0 };
                     return false;
                 }
             }
-            Harm::Down { hosts, again } => {
+            FaultState::Down { hosts, again } => {
                 let (hosts, again) = (hosts.clone(), *again);
                 for host in &hosts {
                     sim.bounce(self.machines[*host].name.as_str());
@@ -199,24 +199,24 @@ impl Nemesis {
                 if again > 0 {
                     // Stay up only briefly, so that the next crash often hits during recovery.
                     active.ends = now + Duration::from_millis(5) + self.dice.time(UP_FOR);
-                    active.harm = Harm::Up { hosts, again: again - 1 };
+                    active.harm = FaultState::Up { hosts, again: again - 1 };
                     return false;
                 }
             }
-            Harm::Up { hosts, again } => {
+            FaultState::Up { hosts, again } => {
                 let (hosts, again) = (hosts.clone(), *again);
                 for host in &hosts {
                     self.take_down(sim, *host);
                 }
                 active.ends = now + Duration::from_millis(10) + self.dice.time(DOWN_FOR);
-                active.harm = Harm::Down { hosts, again };
+                active.harm = FaultState::Down { hosts, again };
                 return false;
             }
-            Harm::Gateway(gateway) => sim.bounce(self.gateways[*gateway].as_str()),
-            Harm::Network(cut) => self.wires.heal(sim, cut),
-            Harm::Disk(host) => self.machines[*host].disk.set_pace(|pace| *pace = active.kind.healed(*pace)),
-            Harm::Clock { host, by } => self.machines[*host].clock.offset.add(-*by),
-            Harm::Draining { .. } | Harm::Passed => {}
+            FaultState::Gateway(gateway) => sim.bounce(self.gateways[*gateway].as_str()),
+            FaultState::Network(cut) => self.wires.heal(sim, cut),
+            FaultState::Disk(host) => self.machines[*host].disk.set_pace(|pace| *pace = active.kind.healed(*pace)),
+            FaultState::Clock { host, by } => self.machines[*host].clock.offset.add(-*by),
+            FaultState::Draining { .. } | FaultState::Passed => {}
         }
         true
     }
@@ -248,10 +248,10 @@ impl Nemesis {
     }
 
     /// Injects a fault. Returns `None` if this kind cannot be injected now.
-    fn inflict(&mut self, sim: &mut Sim<'_>, kind: Kind) -> Option<(Harm, Duration, String)> {
+    fn inflict(&mut self, sim: &mut Sim<'_>, kind: Kind) -> Option<(FaultState, Duration, String)> {
         let (shortest, longest) = kind.lasts();
         let lasts = shortest + self.dice.time(longest - shortest);
-        let free: Vec<usize> = (0..self.machines.len()).filter(|host| !self.suffers(*host)).collect();
+        let free: Vec<usize> = (0..self.machines.len()).filter(|host| !self.has_active_fault(*host)).collect();
         let harm = match kind {
             Kind::Crash | Kind::CrashLeader | Kind::CrashMajority | Kind::CrashAll | Kind::Storm => {
                 let hosts = self.victims(kind, free)?;
@@ -259,17 +259,17 @@ impl Nemesis {
                     self.take_down(sim, *host);
                 }
                 let again = if kind == Kind::Storm { 1 + self.dice.roll(STORM) } else { 0 };
-                Harm::Down { hosts, again }
+                FaultState::Down { hosts, again }
             }
             Kind::Restart => {
                 let host = *self.pick_from(&free)?;
                 self.machines[host].order(Order::Drain);
-                Harm::Draining { host, down: false }
+                FaultState::Draining { host, down: false }
             }
             Kind::Transfer => {
                 let host = *self.pick_from(&free)?;
                 self.machines[host].order(Order::Transfer(self.dice.roll(16)));
-                Harm::Passed
+                FaultState::Passed
             }
             Kind::Flood => {
                 // At most one flood per run: thousands of operations are expensive, and a second flood tests nothing
@@ -278,36 +278,36 @@ impl Nemesis {
                     return None;
                 }
                 self.flood.send_replace(true);
-                Harm::Passed
+                FaultState::Passed
             }
             Kind::GatewayCrash => {
-                let taken = self.active.iter().any(|active| matches!(active.harm, Harm::Gateway(_)));
+                let taken = self.active.iter().any(|active| matches!(active.harm, FaultState::Gateway(_)));
                 let gateway = self.dice.roll(self.gateways.len());
                 if taken {
                     return None;
                 }
                 sim.crash(self.gateways[gateway].as_str());
-                Harm::Gateway(gateway)
+                FaultState::Gateway(gateway)
             }
             Kind::SlowDisk | Kind::DiskHang => {
                 let host = *self.pick_from(&free)?;
                 self.machines[host].disk.set_pace(|pace| *pace = kind.harmed(*pace));
-                Harm::Disk(host)
+                FaultState::Disk(host)
             }
             Kind::DiskFull => {
                 let host = *self.pick_from(&free)?;
                 self.machines[host].disk.fill();
-                Harm::FullDisk { host, start_at: None }
+                FaultState::FullDisk { host, start_at: None }
             }
             Kind::ClockJump => {
                 let host = *self.pick_from(&free)?;
                 // Allow only one clock jump at a time, so that most clocks stay correct and jumps do not add up.
-                if self.active.iter().any(|active| matches!(active.harm, Harm::Clock { .. })) {
+                if self.active.iter().any(|active| matches!(active.harm, FaultState::Clock { .. })) {
                     return None;
                 }
                 let by = if self.dice.roll(2) == 0 { TWO_HOURS_MS } else { -TWO_HOURS_MS };
                 self.machines[host].clock.offset.add(by);
-                Harm::Clock { host, by }
+                FaultState::Clock { host, by }
             }
             Kind::Isolate
             | Kind::OneWay
@@ -317,10 +317,10 @@ impl Nemesis {
             | Kind::Delay
             | Kind::Hang
             | Kind::GatewayCut => {
-                if self.active.iter().any(|active| matches!(active.harm, Harm::Network(_))) {
+                if self.active.iter().any(|active| matches!(active.harm, FaultState::Network(_))) {
                     return None;
                 }
-                Harm::Network(self.wires.cut(sim, kind, &mut self.dice))
+                FaultState::Network(self.wires.cut(sim, kind, &mut self.dice))
             }
         };
         let detail = self.describe(&harm);
@@ -347,24 +347,26 @@ impl Nemesis {
         if free.is_empty() { None } else { Some(self.dice.pick(free)) }
     }
 
-    fn suffers(&self, host: usize) -> bool {
+    fn has_active_fault(&self, host: usize) -> bool {
         self.active.iter().any(|active| match &active.harm {
-            Harm::Down { hosts, .. } | Harm::Up { hosts, .. } => hosts.contains(&host),
-            Harm::Draining { host: draining, .. } => *draining == host,
-            Harm::Disk(harmed) | Harm::FullDisk { host: harmed, .. } => *harmed == host,
-            Harm::Clock { host: jumped, .. } => *jumped == host,
-            Harm::Gateway(_) | Harm::Network(_) | Harm::Passed => false,
+            FaultState::Down { hosts, .. } | FaultState::Up { hosts, .. } => hosts.contains(&host),
+            FaultState::Draining { host: draining, .. } => *draining == host,
+            FaultState::Disk(harmed) | FaultState::FullDisk { host: harmed, .. } => *harmed == host,
+            FaultState::Clock { host: jumped, .. } => *jumped == host,
+            FaultState::Gateway(_) | FaultState::Network(_) | FaultState::Passed => false,
         })
     }
 
-    fn describe(&self, harm: &Harm) -> String {
+    fn describe(&self, harm: &FaultState) -> String {
         match harm {
-            Harm::Down { hosts, .. } | Harm::Up { hosts, .. } => format!("hosts {hosts:?}"),
-            Harm::Draining { host, .. } | Harm::Disk(host) | Harm::FullDisk { host, .. } => format!("host {host}"),
-            Harm::Gateway(gateway) => format!("gateway {gateway}"),
-            Harm::Network(cut) => cut.to_string(),
-            Harm::Clock { host, by } => format!("host {host} by {by} ms"),
-            Harm::Passed => String::new(),
+            FaultState::Down { hosts, .. } | FaultState::Up { hosts, .. } => format!("hosts {hosts:?}"),
+            FaultState::Draining { host, .. } | FaultState::Disk(host) | FaultState::FullDisk { host, .. } => {
+                format!("host {host}")
+            }
+            FaultState::Gateway(gateway) => format!("gateway {gateway}"),
+            FaultState::Network(cut) => cut.to_string(),
+            FaultState::Clock { host, by } => format!("host {host} by {by} ms"),
+            FaultState::Passed => String::new(),
         }
     }
 }

@@ -96,7 +96,7 @@ impl Options {
     /// Returns the plan of a seed.
     pub fn plan(&self, seed: u64) -> Plan {
         match self.expiries {
-            Some(expiries) => Plan::forcing(seed, expiries, self.hosts),
+            Some(expiries) => Plan::for_lease_expiry(seed, expiries, self.hosts),
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
         }
     }

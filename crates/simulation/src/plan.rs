@@ -15,8 +15,8 @@ const HOSTS: [usize; 8] = [3, 3, 3, 4, 5, 5, 6, 7];
 /// connections.
 pub const HEAL: Duration = Duration::from_secs(20);
 /// Maximum time between two faults, and maximum duration, of a lease expiry run.
-const FORCING_QUIET: Duration = Duration::from_secs(4);
-const FORCING_LONGEST: Duration = Duration::from_secs(20 * 60);
+const EXPIRY_FAULT_INTERVAL: Duration = Duration::from_secs(4);
+const EXPIRY_MAX_DURATION: Duration = Duration::from_secs(20 * 60);
 const TICKS_MS: [u64; 4] = [1, 2, 2, 5];
 const SHARDS: [u16; 4] = [1, 2, 4, 8];
 /// Minimum and maximum number of fault kinds per run. Using only a few makes runs differ, and exposes bugs that another
@@ -95,12 +95,12 @@ impl Plan {
     }
 
     /// Returns a plan that lets `expiries` leases expire while leaders are killed repeatedly.
-    pub fn forcing(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
+    pub fn for_lease_expiry(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
         Plan {
             expiries: Some(expiries),
             kinds: vec![Kind::CrashLeader, Kind::CrashLeader, Kind::CrashLeader, Kind::Transfer],
-            quiet: FORCING_QUIET,
-            harm: FORCING_LONGEST,
+            quiet: EXPIRY_FAULT_INTERVAL,
+            harm: EXPIRY_MAX_DURATION,
             ..Plan::new(seed, HEAL, hosts)
         }
     }

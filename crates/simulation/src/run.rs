@@ -30,7 +30,7 @@ use crate::trace::Trace;
 use crate::{client, edge, wire};
 
 /// Time limit for a new cluster to serve the workload's first writes.
-const BORN_WITHIN: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest time for reading everything back once all faults are healed.
 const READ_WITHIN: Duration = Duration::from_secs(240);
 /// Longest time until all replicas have applied the last write.
@@ -45,7 +45,7 @@ const CLUSTER_TOKEN: &str = "a-cluster-token-for-simulations";
 const TCP_SEGMENTS: usize = 65_536;
 
 /// State shared between the workload's node and the simulation driver.
-pub struct Stage {
+pub struct SharedState {
     /// Records faults in the history. Set once the workload is running.
     pub faults: Mutex<Option<Faults>>,
     /// Asks the workload to flood a room with posts.
@@ -53,7 +53,7 @@ pub struct Stage {
     /// Stops the workload.
     pub stop: watch::Sender<bool>,
     /// Set by the workload to end the fault phase early. Otherwise faults continue for the planned time.
-    pub harmed_enough: AtomicBool,
+    pub has_enough_faults: AtomicBool,
     /// Number of expired leases: as derived from deliveries, and as counted by the queues.
     pub expired: Mutex<Option<(u64, u64)>>,
     /// The workload's history, or the error that prevented it.
@@ -66,7 +66,7 @@ struct World {
     machines: Vec<Arc<Machine>>,
     nemesis: Nemesis,
     invariants: Invariants,
-    stage: Arc<Stage>,
+    stage: Arc<SharedState>,
     trace: Arc<Trace>,
     ticks: u64,
     history: Option<History>,
@@ -129,11 +129,11 @@ impl World {
             let (settings, clock, seed) = (settings.clone(), clock.clone(), plan.seed ^ gateway as u64);
             sim.host(name.as_str(), move || edge::run(settings.clone(), clock.clone(), seed));
         }
-        let stage = Arc::new(Stage {
+        let stage = Arc::new(SharedState {
             faults: Mutex::default(),
             flood: watch::channel(false).0,
             stop: watch::channel(false).0,
-            harmed_enough: AtomicBool::new(false),
+            has_enough_faults: AtomicBool::new(false),
             expired: Mutex::default(),
             history: Mutex::default(),
         });
@@ -158,18 +158,18 @@ impl World {
 
     /// Runs all phases and checks the results.
     fn play(&mut self, plan: &Plan) -> Result<Finding> {
-        let Some(faults) = self.until(BORN_WITHIN, |world| world.stage.faults.lock().clone())? else {
+        let Some(faults) = self.until(STARTUP_TIMEOUT, |world| world.stage.faults.lock().clone())? else {
             return Ok(Finding::Violations(vec!["the cluster was not born, and nothing was wrong".into()]));
         };
         let harm_ends = self.sim.elapsed() + plan.harm;
-        while self.sim.elapsed() < harm_ends && !self.stage.harmed_enough.load(Ordering::Relaxed) {
+        while self.sim.elapsed() < harm_ends && !self.stage.has_enough_faults.load(Ordering::Relaxed) {
             let now = self.sim.elapsed();
             self.nemesis.act(&mut self.sim, now, &faults);
             self.tick()?;
         }
         let now = self.sim.elapsed();
         self.nemesis.heal(&mut self.sim, now, &faults);
-        let drained = self.until(BORN_WITHIN, |world| {
+        let drained = self.until(STARTUP_TIMEOUT, |world| {
             let now = world.sim.elapsed();
             world.nemesis.heal(&mut world.sim, now, &faults);
             world.nemesis.is_calm().then_some(())
@@ -193,7 +193,7 @@ impl World {
         let mut found = self.invariants.compare_logs(&self.machines)?;
         found.extend(self.compare_states()?);
         found.extend(stalled(&history, healed));
-        Ok(self.judged(plan, history, found))
+        Ok(self.check_history(plan, history, found))
     }
 
     /// Waits until the replicas of each group reach the same applied index, then compares their states.
@@ -211,15 +211,15 @@ impl World {
         Ok(behind.chain(applied::differing(&states)).collect())
     }
 
-    fn judged(&mut self, plan: &Plan, history: History, found: Vec<String>) -> Finding {
+    fn check_history(&mut self, plan: &Plan, history: History, found: Vec<String>) -> Finding {
         match plan.expiries {
-            Some(wanted) => self.judged_by_leases(wanted, history, found),
-            None => self.judged_in_all(plan, history, found),
+            Some(wanted) => self.check_expiry_run(wanted, history, found),
+            None => self.check_general_run(plan, history, found),
         }
     }
 
     /// Checks a run that lets leases expire.
-    fn judged_by_leases(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
+    fn check_expiry_run(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
         let (leases, counted) = self.stage.expired.lock().unwrap_or_default();
         let rooms = 0..history.rooms.len();
         let soonest = rooms.clone().filter_map(|room| soonest(&history, room)).min();
@@ -246,7 +246,7 @@ impl World {
         finding(found, missing)
     }
 
-    fn judged_in_all(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
+    fn check_general_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
         // These minimums are far below a normal run's counts, but above those of a run that barely made progress.
         let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
         let verdict = judge(&history, &demand);

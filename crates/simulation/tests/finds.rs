@@ -6,7 +6,7 @@
 use std::process::Command;
 
 /// Runs a seed and panics with its findings, if there are any.
-fn plays(seed: u64) {
+fn assert_seed_passes(seed: u64) {
     let seed = seed.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).output();
     let output = output.expect("the simulation is built with its tests");
@@ -19,18 +19,18 @@ fn plays(seed: u64) {
 /// it. The rejecting host had heard from no other host, so it trusted its own wall clock, which was two hours off.
 #[test]
 fn rejected_session_reports_frames_in_flight_as_unknown() {
-    plays(15);
+    assert_seed_passes(15);
 }
 
 /// Covers a bug in which an etag of a deleted room matched a new room with the same name.
 #[test]
 fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
-    plays(1);
+    assert_seed_passes(1);
 }
 
 /// Covers a bug with only two hosts up, in which a clock that was two hours slow was taken as correct. That host led
 /// with a time several seconds in the past, and a lease expired early under the next leader.
 #[test]
 fn slow_clock_on_one_host_does_not_expire_leases_early() {
-    plays(1793);
+    assert_seed_passes(1793);
 }

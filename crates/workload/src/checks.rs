@@ -40,7 +40,7 @@ pub use evidence::{Demand, Tally};
 pub use leases::{check as overlaps, soonest};
 
 /// Maximum number of violations reported per invariant and room.
-const TOLD: usize = 20;
+const MAX_REPORTED: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -97,7 +97,7 @@ pub fn violations(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (invariant, check) in INVARIANTS {
         for room in 0..history.rooms.len() {
-            let found = check(history, room).into_iter().take(TOLD);
+            let found = check(history, room).into_iter().take(MAX_REPORTED);
             violations.extend(found.map(|what| Violation { invariant, room, what }));
         }
     }

@@ -15,8 +15,10 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-pub use errand::{Errand, ErrandCall, ErrandTold};
-pub use queue::{Consumption, DeadLetter, Death, Failure, Handed, ItemOptions, QueueRules, Received, numbered};
+pub use errand::{RareCall, RareOperation, RareOutcome};
+pub use queue::{
+    Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
+};
 pub use value::{Value, Values, tokens};
 
 /// Format identifier stored in each history file.
@@ -35,7 +37,7 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// The less frequent operations, sorted by invocation time.
     #[serde(default)]
-    pub errands: Vec<Errand>,
+    pub errands: Vec<RareOperation>,
     pub transcripts: Vec<Transcript>,
     #[serde(default)]
     pub consumptions: Vec<Consumption>,
@@ -172,7 +174,7 @@ pub struct Transcript {
     pub follower: u32,
     pub room: usize,
     /// The messages, in the order they were received.
-    pub heard: Vec<Heard>,
+    pub heard: Vec<LoggedMessage>,
     /// The client's cursor: it should have received every message up to this revision.
     pub complete_to: u64,
     /// Number of times that the client resumed from its cursor.
@@ -182,7 +184,7 @@ pub struct Transcript {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
+pub struct LoggedMessage {
     pub revision: u64,
     /// `None` if the body is corrupt or was not posted by the workload.
     pub value: Option<Value>,
@@ -205,7 +207,7 @@ pub struct Fault {
 pub struct Ending {
     pub revision: u64,
     /// The room's whole message log, in revision order.
-    pub log: Vec<Heard>,
+    pub log: Vec<LoggedMessage>,
     /// Number of items left in each queue after it was drained.
     pub left_in_queues: Vec<u64>,
     /// Dead letters of all queues.

@@ -10,11 +10,11 @@
 mod actor;
 mod batch;
 mod consumer;
+mod delivery_actions;
 mod editor;
 mod ending;
 mod errands;
 pub mod expiries;
-mod fate;
 mod listeners;
 mod poster;
 mod queues;

@@ -2,7 +2,7 @@
 //!
 //! It does not use revisions, so it is independent of the checks that do. An operation with an unknown outcome may be
 //! ordered anywhere after its invocation, including last. The search can take time exponential in the number of
-//! concurrent operations, so [`MOST_OPERATIONS`] and [`MOST_CONFIGURATIONS`] bound it. A history that exceeds the
+//! concurrent operations, so [`MAX_CHECKED_OPERATIONS`] and [`MAX_CONFIGURATIONS`] bound it. A history that exceeds the
 //! search limit is reported as too hard, not as correct.
 
 use std::collections::HashSet;
@@ -10,9 +10,9 @@ use std::hash::Hash;
 
 /// Maximum number of operations checked per object. For a longer history only this prefix is checked, and it must be
 /// linearizable by itself.
-pub const MOST_OPERATIONS: usize = 400;
+pub const MAX_CHECKED_OPERATIONS: usize = 400;
 /// Maximum number of configurations to explore before a history is reported as too hard.
-pub const MOST_CONFIGURATIONS: usize = 400_000;
+pub const MAX_CONFIGURATIONS: usize = 400_000;
 
 /// The sequential model of an object; each value is one state.
 pub trait Model: Clone + Eq + Hash {
@@ -100,7 +100,7 @@ impl Events {
 
 /// Searches for a linearization of `history`, starting from the state `initial`.
 pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
-    let history = &history[..history.len().min(MOST_OPERATIONS)];
+    let history = &history[..history.len().min(MAX_CHECKED_OPERATIONS)];
     let (mut events, returns) = Events::of(history);
     let mut ordered = vec![0_u64; history.len().div_ceil(64)];
     let mut tried: HashSet<(Vec<u64>, M)> = HashSet::new();
@@ -133,7 +133,7 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
             place = event.after;
             continue;
         };
-        if tried.len() > MOST_CONFIGURATIONS {
+        if tried.len() > MAX_CONFIGURATIONS {
             return Order::TooHard;
         }
         stack.push((place, std::mem::replace(&mut state, next)));

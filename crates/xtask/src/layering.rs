@@ -10,13 +10,13 @@ use anyhow::Result;
 
 use crate::cargo::Cargo;
 use graph::{Graph, Kind};
-use rules::{BESIDE, EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STATE_MACHINE, STORE, WITHOUT_STATE_MACHINE};
+use rules::{EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STATE_MACHINE, STORE, UNSHIPPED, WITHOUT_STATE_MACHINE};
 
 pub use rules::PURE;
 
 /// Returns the names of all workspace crates.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    EDGES.iter().map(|(name, _)| *name).chain(BESIDE)
+    EDGES.iter().map(|(name, _)| *name).chain(UNSHIPPED)
 }
 
 /// Returns a description of each violated layering rule.
@@ -56,7 +56,7 @@ fn violations(graph: &Graph) -> Vec<String> {
 
 /// Reports dependencies between workspace crates that the `EDGES` table does not allow.
 fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
-    if BESIDE.contains(&member) {
+    if UNSHIPPED.contains(&member) {
         return Vec::new();
     }
     let Some((_, allowed)) = EDGES.iter().find(|(name, _)| *name == member) else {

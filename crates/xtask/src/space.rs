@@ -20,7 +20,7 @@ pub fn make(targets: &[&Path]) -> Result<()> {
     if available_bytes(first)? >= ENOUGH_BYTES {
         return Ok(());
     }
-    for remembered in targets.iter().flat_map(|target| compilers_memory(target)) {
+    for remembered in targets.iter().flat_map(|target| incremental_caches(target)) {
         println!("little room on the disk: removing {}", remembered.display());
         fs::remove_dir_all(&remembered).with_context(|| remembered.display().to_string())?;
     }
@@ -32,7 +32,7 @@ pub fn make(targets: &[&Path]) -> Result<()> {
 }
 
 /// Returns the incremental compilation cache folders of a target directory.
-fn compilers_memory(target: &Path) -> Vec<PathBuf> {
+fn incremental_caches(target: &Path) -> Vec<PathBuf> {
     let profiles = fs::read_dir(target).into_iter().flatten().flatten();
     profiles.map(|profile| profile.path().join("incremental")).filter(|folder| folder.is_dir()).collect()
 }
@@ -54,7 +54,7 @@ mod tests {
         for folder in ["release/incremental", "release/deps", "simulation/incremental"] {
             fs::create_dir_all(target.join(folder)).expect("a folder");
         }
-        let mut found = compilers_memory(&target);
+        let mut found = incremental_caches(&target);
         found.sort();
         assert_eq!(found, [target.join("release/incremental"), target.join("simulation/incremental")]);
         assert!(available_bytes(&target).expect("a number") > 0);

@@ -146,7 +146,7 @@ impl Run<'_> {
 
     fn executables(&mut self, product: &Artifacts, faults: &Artifacts) -> Result<()> {
         let binaries = Binaries { product: product.binary("conclave"), faults: faults.binary("conclave") };
-        let equipment = equipment(self.cargo);
+        let suite_dependencies = suite_dependencies(self.cargo);
         let mut tests: Vec<&TestExecutable> =
             product.tests.iter().filter(|test| !layering::PURE.contains(&test.package.as_str())).collect();
         tests.sort_by_key(|test| (test.package == PROCESS_SUITES, test.package.clone(), test.target.clone()));
@@ -154,7 +154,7 @@ impl Run<'_> {
             let limit = if test.package == PROCESS_SUITES { PROCESS_SUITE_LIMIT } else { EXECUTABLE_LIMIT };
             let name = format!("{} {}", test.package, test.target);
             let mut command = test_command(test, binaries, self.filters);
-            command.envs(equipment.iter().map(|(variable, path)| (variable, path)));
+            command.envs(suite_dependencies.iter().map(|(variable, path)| (variable, path)));
             self.counted(&name, command, limit)?;
         }
         Ok(())
@@ -226,15 +226,15 @@ impl Run<'_> {
 
 /// Prepares the suites' external dependencies: packages, clients in other languages, and the first release. Returns
 /// each path with the environment variable that passes it to the tests.
-pub fn equipment(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
+pub fn suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     let found = |pins: &Pins| Some((pins.variable, pins.found(cargo.root(), &cargo.tools())?));
-    let mut equipment: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
+    let mut suite_dependencies: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
     match clients::built(cargo.root(), &cargo.tools()) {
-        Ok(folder) => equipment.push((clients::VARIABLE, folder)),
+        Ok(folder) => suite_dependencies.push((clients::VARIABLE, folder)),
         Err(error) => eprintln!("the clients in other languages cannot be built: {error:#}"),
     }
-    equipment.extend(released::found(cargo).map(|binary| (released::VARIABLE, binary)));
-    equipment
+    suite_dependencies.extend(released::found(cargo).map(|binary| (released::VARIABLE, binary)));
+    suite_dependencies
 }
 
 /// Paths of the `conclave` binaries that the suites start.

@@ -3,7 +3,7 @@
 //! A mutation returns `None` if the history contains nothing that it can change.
 
 use conclave_workload::history::{
-    AckResult, Answer, Call, DeadLetter, Death, Delivery, Failure, History, ItemOptions, Operation, Outcome,
+    AckResult, Answer, Call, DeadLetter, DeadLetterReason, Delivery, Failure, History, ItemOptions, Operation, Outcome,
 };
 
 /// Mutates a history. Returns `None` if there is nothing to change.
@@ -133,7 +133,7 @@ fn dead_letter_acked_item(history: &mut History) -> Option<()> {
     let (room, of, delivery) = acknowledged(history)?;
     let Delivery { item, attempt: attempts } = delivery;
     let queue = history.queues.get(usize::from(of))?.name.clone();
-    let (reason, failures) = (Death::Rejected, vec![(attempts, Failure::Rejected)]);
+    let (reason, failures) = (DeadLetterReason::Rejected, vec![(attempts, Failure::Rejected)]);
     let letter = DeadLetter { of, queue, item, value: None, reason, attempts, failures, revision: u64::MAX };
     history.endings[room].dead_letters.push(letter);
     Some(())

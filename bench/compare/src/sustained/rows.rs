@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn only_the_ratio_to_nats_with_fsync_has_a_target() {
-        let peers = [turns(System::Nats(Fsync::AsItComes), 200), turns(System::Nats(Fsync::Always), 50)];
+        let peers = [turns(System::Nats(Fsync::ServerDefault), 200), turns(System::Nats(Fsync::Always), 50)];
         let rows = rows(&turns(System::Ours, 100), &peers);
         assert_eq!(rows.len(), BATCHES.len() * (2 + 3));
         let ratios: Vec<_> = rows.iter().filter(|row| row.unit == "x").map(|row| (row.value, row.target)).collect();

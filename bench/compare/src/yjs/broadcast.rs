@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::client::{Client, STILL_FOR, Writer};
+use super::client::{Client, SILENCE_TIMEOUT, Writer};
 use super::sites::Site;
 use super::update::{TYPED, typed};
 
@@ -65,7 +65,7 @@ pub async fn round(site: &impl Site, document: &str, peers: usize, pace: Pace) -
         Pace::Saturated => futures::future::Either::Right(saturated(writer, sight, tally.clone())),
     });
     let used = Probe::over_round(&[], processes, 0, &tally).await?;
-    let written = timeout(STILL_FOR, writing).await.context("the writer does not end")???;
+    let written = timeout(SILENCE_TIMEOUT, writing).await.context("the writer does not end")???;
     over.cancel();
     tally.add(&written);
     debug_assert!(Instant::now() >= until);
@@ -157,7 +157,7 @@ async fn saturated(mut writer: Writer, mut sight: watch::Receiver<u64>, mut tall
             flying.push_back(now);
         }
         writer.flush().await?;
-        let more = timeout(STILL_FOR, sight.changed()).await;
+        let more = timeout(SILENCE_TIMEOUT, sight.changed()).await;
         more.with_context(|| format!("{} of {sent} updates were seen, then no more", seen))?
             .context("a reader ended")?;
     }

@@ -19,7 +19,7 @@ use super::update::{Held, Reader, put_bytes, put_number};
 /// Kept small because each of the thousand clients allocates it, even when idle.
 const READ_BUFFER_BYTES: usize = 32 << 10;
 /// A server that sends nothing to a waiting client for this long counts as hung.
-pub const STILL_FOR: Duration = Duration::from_secs(30);
+pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SYNC: u64 = 0;
 const AUTH: u64 = 2;
@@ -75,7 +75,7 @@ pub struct Client {
 }
 
 /// A message from the server, reduced to what the benchmark needs.
-enum Heard {
+enum ServerMessage {
     Asked,
     Answer(Held),
     Update(Held),
@@ -85,7 +85,7 @@ enum Heard {
 impl Client {
     /// Connects and completes the initial sync: the server has sent the whole document, and the client an empty update.
     pub async fn open(address: &Address) -> Result<Client> {
-        timeout(STILL_FOR, Client::sync(address)).await.context("a client does not get its document")?
+        timeout(SILENCE_TIMEOUT, Client::sync(address)).await.context("a client does not get its document")?
     }
 
     async fn sync(address: &Address) -> Result<Client> {
@@ -103,17 +103,17 @@ impl Client {
         let (mut was_asked, mut has_answer) = (false, false);
         while !(was_asked && has_answer) {
             match client.hear().await? {
-                Heard::Asked => {
+                ServerMessage::Asked => {
                     was_asked = true;
                     let answer = client.dialect.sync_step_2(&EMPTY_UPDATE);
                     client.socket.send(Message::Binary(answer.into())).await?;
                 }
-                Heard::Answer(held) => {
+                ServerMessage::Answer(held) => {
                     has_answer = true;
                     client.held = held;
                 }
-                Heard::Update(held) => client.held = held,
-                Heard::Other => {}
+                ServerMessage::Update(held) => client.held = held,
+                ServerMessage::Other => {}
             }
         }
         Ok(client)
@@ -127,14 +127,14 @@ impl Client {
     /// Waits for the next update from the server.
     pub async fn next(&mut self) -> Result<Held> {
         loop {
-            if let Heard::Update(held) | Heard::Answer(held) = self.hear().await? {
+            if let ServerMessage::Update(held) | ServerMessage::Answer(held) = self.hear().await? {
                 self.held = held;
                 return Ok(held);
             }
         }
     }
 
-    async fn hear(&mut self) -> Result<Heard> {
+    async fn hear(&mut self) -> Result<ServerMessage> {
         loop {
             match self.socket.next().await.context("a server closed the connection")?? {
                 Message::Binary(message) => return read(&self.dialect, &message, self.held),
@@ -157,21 +157,21 @@ impl Client {
     }
 }
 
-fn read(dialect: &Dialect, message: &Bytes, mut held: Held) -> Result<Heard> {
+fn read(dialect: &Dialect, message: &Bytes, mut held: Held) -> Result<ServerMessage> {
     let mut reader = Reader(message);
     if matches!(dialect, Dialect::Hocuspocus { .. }) {
         // A Hocuspocus ping is a single byte, without a document name.
         if message.len() == 1 {
-            return Ok(Heard::Other);
+            return Ok(ServerMessage::Other);
         }
         reader.bytes()?;
     }
     match reader.number()? {
         SYNC => match reader.number()? {
-            STEP_1 => Ok(Heard::Asked),
+            STEP_1 => Ok(ServerMessage::Asked),
             step @ (STEP_2 | UPDATE) => {
                 held.add(reader.bytes()?)?;
-                Ok(if step == STEP_2 { Heard::Answer(held) } else { Heard::Update(held) })
+                Ok(if step == STEP_2 { ServerMessage::Answer(held) } else { ServerMessage::Update(held) })
             }
             other => bail!("a sync message of kind {other}"),
         },
@@ -179,7 +179,7 @@ fn read(dialect: &Dialect, message: &Bytes, mut held: Held) -> Result<Heard> {
             bail!("a server denies: {}", String::from_utf8_lossy(reader.bytes()?))
         }
         CLOSE => bail!("a server closed the document: {}", String::from_utf8_lossy(reader.bytes()?)),
-        _ => Ok(Heard::Other),
+        _ => Ok(ServerMessage::Other),
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use conclave_bench::bench::{Bench, HOSTS, Span};
 use conclave_bench::document;
-use conclave_bench::load::{Progress, Tally, noise};
+use conclave_bench::load::{Progress, Tally, incompressible_bytes};
 use conclave_bench::probe::{Probe, Round};
 use conclave_bench::usage::resident_mib;
 use conclave_document::Replica;
@@ -162,7 +162,7 @@ impl Site for Ours {
 
 /// Returns an update that inserts nearly incompressible text.
 fn idle_document(seed: u64) -> Result<Bytes> {
-    let text: String = noise(seed, IDLE_BYTES).iter().map(|byte| char::from(b' ' + byte % 95)).collect();
+    let text: String = incompressible_bytes(seed, IDLE_BYTES).iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     Ok(Replica::new(YjsClient(1)).insert("text", 0, &text)?)
 }
 

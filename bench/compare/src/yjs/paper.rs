@@ -12,7 +12,7 @@ use conclave_bench::probe::{Probe, Round};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::client::{Address, Client, STILL_FOR, Writer};
+use super::client::{Address, Client, SILENCE_TIMEOUT, Writer};
 use super::sites::Site;
 use super::update::Held;
 
@@ -82,7 +82,7 @@ pub async fn replay(site: &impl Site, document: &str, paper: &Paper) -> Result<(
 
 async fn follow(mut reader: Client, end: Held, seen: watch::Sender<u64>) -> Result<Client> {
     while reader.held().units() < end.units() {
-        let held = timeout(STILL_FOR, reader.next()).await.context("nothing comes any more")??;
+        let held = timeout(SILENCE_TIMEOUT, reader.next()).await.context("nothing comes any more")??;
         seen.send_replace(held.units());
     }
     ensure!(reader.held() == end, "the reader has {:?}, the paper is {end:?}", reader.held());
@@ -118,7 +118,7 @@ pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usiz
     let tasks: Vec<_> = (0..clients).map(open).collect();
     let used = Probe::over_round(&[], processes, 0, &tally).await?;
     for task in tasks {
-        tally.add(&timeout(STILL_FOR, task).await.context("a client does not end")???);
+        tally.add(&timeout(SILENCE_TIMEOUT, task).await.context("a client does not end")???);
     }
     Ok(Round { latency_us: tally.latency_us, used })
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::broadcast::PER_SECOND;
 use super::sites::{Kit, Site};
-use crate::servers::BOUND_TO_US;
+use crate::servers::KILL_WITH_PARENT;
 
 pub const PEERS: usize = 10;
 const PROGRAM: &str = include_str!("../../yjs/providers.mjs");
@@ -23,7 +23,7 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     let span = Span::after_warm_up()?;
     let (warm_up, round) = (span.from - Instant::now(), span.until - span.from);
     let address = site.address(document);
-    let [program, bound @ ..] = BOUND_TO_US;
+    let [program, bound @ ..] = KILL_WITH_PARENT;
     let mut command = Command::new(program);
     command.args(bound).args(kit.node()).args(["--input-type=module", "--eval", PROGRAM, "--"]);
     command.args([address.base, address.document, address.token]);

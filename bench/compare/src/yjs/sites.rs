@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::client::Address;
 use crate::cluster::Processes;
-use crate::servers::{all_run, listens, start};
+use crate::servers::{ensure_running, listens, start};
 
 /// Environment variable with the folder of the other servers' npm packages, which `cargo xtask bench yjs` installs.
 const PACKAGES: &str = "CONCLAVE_YJS_SERVERS";
@@ -102,7 +102,7 @@ impl Peer {
         let command: Vec<&str> = command.iter().map(String::as_str).collect();
         let mut server = start(name, &command, environment, folder.path())?;
         eventually(name, || async { listens(&address) }).await?;
-        all_run(std::slice::from_mut(&mut server))?;
+        ensure_running(std::slice::from_mut(&mut server))?;
         Ok(Peer { server, address, speaks_hocuspocus: name == "hocuspocus", _folder: folder })
     }
 }

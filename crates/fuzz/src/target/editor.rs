@@ -73,7 +73,7 @@ impl Target for Editors {
                 return Outcome::Refused;
             }
         }
-        play.come_to_rest();
+        play.answer_until_idle();
         if play.closed { Outcome::Refused } else { Outcome::Passed }
     }
 }
@@ -240,7 +240,7 @@ impl Play {
 
     /// Answers all open requests on both sides, then checks that every message has a status. A rejected message may
     /// later have become durable too.
-    fn come_to_rest(&mut self) {
+    fn answer_until_idle(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);
         for _ in 0..MAX_ANSWERS {

@@ -72,7 +72,7 @@ impl Target for Frames {
         if let (Ok(peeked), Ok(decoded)) = (peek_revision(frame), v1::WatchRoomResponse::decode(frame)) {
             assert_eq!(peeked, decoded.revision, "another revision");
         }
-        check_said_again(frame, credit);
+        check_rewritten_frame(frame, credit);
         if client || server { Outcome::Passed } else { Outcome::Refused }
     }
 }
@@ -102,7 +102,7 @@ fn check_server(frame: &[u8]) -> bool {
 }
 
 /// Checks that a parsable client frame is still parsable after the gateway rewrites it for resending.
-fn check_said_again(frame: &[u8], credit: &[u8]) {
+fn check_rewritten_frame(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");
     let expected = ClientEnvelope { sequence: 0, ..peeked };

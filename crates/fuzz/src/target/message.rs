@@ -41,11 +41,11 @@ impl Target for Messages {
         let mut read = 0;
         for part in &input.parts {
             if let Ok(message) = Message::read(part) {
-                said_again(&Dialect::YWebsocket, message);
+                check_round_trip(&Dialect::YWebsocket, message);
                 read += 1;
             }
             if let Ok((name, message)) = Message::read_named(part) {
-                said_again(&Dialect::Hocuspocus { name: name.to_owned() }, message);
+                check_round_trip(&Dialect::Hocuspocus { name: name.to_owned() }, message);
                 read += 1;
             }
             if let Ok(entries) = awareness::decode(part) {
@@ -92,7 +92,7 @@ fn awareness(entries: &[(u64, u64, &str)]) -> Bytes {
 }
 
 /// Checks that a decoded message is unchanged after encoding and decoding it again.
-fn said_again(dialect: &Dialect, message: Message<'_>) {
+fn check_round_trip(dialect: &Dialect, message: Message<'_>) {
     let again = match message {
         Message::SyncStep1(vector) => Some(dialect.sync_step_1(vector)),
         Message::SyncStep2(update) => Some(dialect.sync_step_2(update)),

@@ -1,16 +1,16 @@
 //! Invariant I5: on every replica, purged index <= applied index <= last log index.
 
-use super::Sight;
+use super::Observation;
 
-pub fn check(sight: &Sight<'_>) -> Option<String> {
-    let replica = sight.replica;
+pub fn check(observation: &Observation<'_>) -> Option<String> {
+    let replica = observation.replica;
     let (purged, applied, last) = (replica.purged, replica.applied, replica.last);
     // The commit index is not checked: it is relearned after a restart, so the applied index may be ahead of it.
     let kept = purged <= applied && applied <= last;
     (!kept).then(|| {
         format!(
             "{}, group {}: purged {purged:?}, applied {applied:?}, last {last:?} are out of order",
-            sight.machine, replica.group.0
+            observation.machine, replica.group.0
         )
     })
 }
@@ -24,10 +24,10 @@ mod tests {
     fn purged_or_applied_index_out_of_order_is_a_violation() {
         let mut replica = replica(1);
         (replica.purged, replica.applied, replica.last) = (Some(3), Some(5), Some(9));
-        assert_eq!(check(&Sight { machine: "host-0", life: 1, replica: &replica }), None);
+        assert_eq!(check(&Observation { machine: "host-0", incarnation: 1, replica: &replica }), None);
         replica.purged = Some(6);
-        assert!(check(&Sight { machine: "host-0", life: 1, replica: &replica }).is_some());
+        assert!(check(&Observation { machine: "host-0", incarnation: 1, replica: &replica }).is_some());
         (replica.purged, replica.applied) = (None, Some(10));
-        assert!(check(&Sight { machine: "host-0", life: 1, replica: &replica }).is_some());
+        assert!(check(&Observation { machine: "host-0", incarnation: 1, replica: &replica }).is_some());
     }
 }

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_raft::{LeaderTerm, Leadership};
 
-use super::Sight;
+use super::Observation;
 
 /// Last known state of one replica in one process.
 #[derive(Default)]
 struct Seen {
-    life: u64,
+    incarnation: u64,
     term: u64,
     committed: Option<u64>,
     applied: Option<u64>,
@@ -33,13 +33,13 @@ impl Progress {
         (self.leaders.len() - groups.len()) as u64
     }
 
-    pub fn check(&mut self, sight: &Sight<'_>) -> Vec<String> {
-        let replica = sight.replica;
+    pub fn check(&mut self, observation: &Observation<'_>) -> Vec<String> {
+        let replica = observation.replica;
         let group = u32::from(replica.group.0);
         let mut found = Vec::new();
-        let mut complain = |what: String| found.push(format!("{}, group {group}: {what}", sight.machine));
-        let seen = self.seen.entry((sight.machine.to_owned(), group)).or_default();
-        if seen.life == sight.life {
+        let mut complain = |what: String| found.push(format!("{}, group {group}: {what}", observation.machine));
+        let seen = self.seen.entry((observation.machine.to_owned(), group)).or_default();
+        if seen.incarnation == observation.incarnation {
             if replica.term < seen.term {
                 complain(format!("term {} after term {}", replica.term, seen.term));
             }
@@ -50,9 +50,14 @@ impl Progress {
                 complain(format!("applied {:?} after {:?}", replica.applied, seen.applied));
             }
         }
-        *seen = Seen { life: sight.life, term: replica.term, committed: replica.committed, applied: replica.applied };
+        *seen = Seen {
+            incarnation: observation.incarnation,
+            term: replica.term,
+            committed: replica.committed,
+            applied: replica.applied,
+        };
         if let Leadership::Leader { term } = replica.leadership {
-            let present = (sight.machine.to_owned(), sight.life);
+            let present = (observation.machine.to_owned(), observation.incarnation);
             let leader = self.leaders.entry((group, term)).or_insert_with(|| present.clone());
             if *leader != present {
                 complain(format!("leads {term:?}, which process {} of {} has led", leader.1, leader.0));
@@ -89,8 +94,8 @@ pub mod tests {
         }
     }
 
-    fn check(progress: &mut Progress, machine: &str, life: u64, replica: &GroupStatus) -> Vec<String> {
-        progress.check(&Sight { machine, life, replica })
+    fn check(progress: &mut Progress, machine: &str, incarnation: u64, replica: &GroupStatus) -> Vec<String> {
+        progress.check(&Observation { machine, incarnation, replica })
     }
 
     #[test]

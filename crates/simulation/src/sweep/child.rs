@@ -13,7 +13,7 @@ use crate::outcome::{Finding, Outcome};
 /// Real-time limit for a run. A run that exceeds it is hung, because waits in simulated time take no real time.
 const LONGEST: Duration = Duration::from_secs(600);
 /// Number of characters kept from the end of a process's stderr.
-const LAST_WORDS: usize = 2_000;
+const STDERR_TAIL_CHARS: usize = 2_000;
 
 /// Runs one seed in a child process.
 pub fn play(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Outcome {
@@ -90,16 +90,17 @@ fn played(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Result<
     });
     let said = said.map_err(|_| anyhow::anyhow!("a reader panicked"))??;
     let complained = complained.map_err(|_| anyhow::anyhow!("a reader panicked"))??;
-    let last_words: String = complained.chars().rev().take(LAST_WORDS).collect::<Vec<_>>().into_iter().rev().collect();
+    let stderr_tail: String =
+        complained.chars().rev().take(STDERR_TAIL_CHARS).collect::<Vec<_>>().into_iter().rev().collect();
     let Some(status) = ended? else {
-        let finding = Finding::Violations(vec![format!("it stood still for {LONGEST:?}: {last_words}")]);
+        let finding = Finding::Violations(vec![format!("it stood still for {LONGEST:?}: {stderr_tail}")]);
         return Ok(Outcome { finding, ..Outcome::new(&options.plan(seed)) });
     };
     match serde_json::from_str(said.trim()) {
         Ok(outcome) => Ok(outcome),
         // No result means a panic, in Conclave or in the harness. Either counts as a violation.
         Err(_) => {
-            let finding = Finding::Violations(vec![format!("the process ended ({status}): {last_words}")]);
+            let finding = Finding::Violations(vec![format!("the process ended ({status}): {stderr_tail}")]);
             Ok(Outcome { finding, ..Outcome::new(&options.plan(seed)) })
         }
     }

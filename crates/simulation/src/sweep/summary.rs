@@ -5,19 +5,19 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::options::Options;
-use conclave_workload::history::ErrandCall;
+use conclave_workload::history::RareCall;
 
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
 /// A sweep with at least this many seeds must cover every fault kind. A smaller one may miss a kind by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Workload operations that are in neither `ErrandCall::KINDS` nor the set that each run must perform.
+/// Workload operations that are in neither `RareCall::KINDS` nor the set that each run must perform.
 const OPERATIONS: [&str; 3] = ["get queue", "list queues", "list documents"];
 
 /// Returns the operations that must be acknowledged at least once in a sweep.
 fn operations() -> impl Iterator<Item = &'static str> {
-    OPERATIONS.into_iter().chain(ErrandCall::KINDS)
+    OPERATIONS.into_iter().chain(RareCall::KINDS)
 }
 
 pub struct Summary {

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::deliveries::{self, Got, Kind, Settling};
+use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
-use crate::history::{AckResult, Answer, Call, DeadLetter, Death, Failure, History, Value, numbered};
+use crate::history::{AckResult, Answer, Call, DeadLetter, DeadLetterReason, Failure, History, Value, numbered};
 
 /// Maximum deliveries per counted attempt. If a consumer crashes while it holds several items, only every ninth such
 /// delivery counts as an attempt.
@@ -16,7 +16,7 @@ const DELIVERIES_PER_ATTEMPT: u32 = 9;
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let letters = &history.endings[room].dead_letters;
-    let (all, settlings) = (deliveries::all(history, room), deliveries::settlings(history, room));
+    let (all, settlements) = (deliveries::all(history, room), deliveries::settlements(history, room));
     let numbers = numbers(history, room, &all);
     let mut found = tried_too_often(history, &all);
     let mut known = BTreeSet::new();
@@ -26,14 +26,14 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             found.push(complain("it is there twice".to_owned()));
         }
         let got = all.iter().filter(|got| got.queue == letter.of && got.received.delivery.item == letter.item);
-        let said = settlings.iter().filter(|said| said.queue == letter.of && said.delivery.item == letter.item);
-        let (got, said): (Vec<&Got<'_>>, Vec<&Settling<'_>>) = (got.collect(), said.collect());
+        let said = settlements.iter().filter(|said| said.queue == letter.of && said.delivery.item == letter.item);
+        let (got, said): (Vec<&ObservedDelivery<'_>>, Vec<&Settlement<'_>>) = (got.collect(), said.collect());
         found.extend(
             [
-                place(history, letter, &numbers),
+                check_origin(history, letter, &numbers),
                 reason(history, letter, &said),
-                life(letter, &got, &said),
-                past(letter, &said),
+                check_not_acked_or_redelivered(letter, &got, &said),
+                check_failures(letter, &said),
             ]
             .concat()
             .into_iter()
@@ -44,7 +44,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Returns the item number of each value for which a send or delivery revealed it.
-fn numbers(history: &History, room: usize, all: &[Got<'_>]) -> BTreeMap<Value, u64> {
+fn numbers(history: &History, room: usize, all: &[ObservedDelivery<'_>]) -> BTreeMap<Value, u64> {
     let mut numbers = BTreeMap::new();
     for operation in history.of_room(room) {
         if let (Call::Send { values, .. }, Some(Answer::Sent { first_item, duplicates })) =
@@ -66,15 +66,17 @@ fn most_deliveries(history: &History, queue: u16) -> Option<u32> {
     most_attempts(history, queue).map(|most| most.saturating_mul(DELIVERIES_PER_ATTEMPT))
 }
 
-fn tried_too_often(history: &History, all: &[Got<'_>]) -> Vec<String> {
-    let too_often = |got: &&Got<'_>| most_deliveries(history, got.queue).is_some_and(|most| got.attempt() > most);
-    let told =
-        |got: &Got<'_>| format!("item {}: attempt {} by {}", got.received.delivery.item, got.attempt(), got.told());
+fn tried_too_often(history: &History, all: &[ObservedDelivery<'_>]) -> Vec<String> {
+    let too_often =
+        |got: &&ObservedDelivery<'_>| most_deliveries(history, got.queue).is_some_and(|most| got.attempt() > most);
+    let told = |got: &ObservedDelivery<'_>| {
+        format!("item {}: attempt {} by {}", got.received.delivery.item, got.attempt(), got.told())
+    };
     all.iter().filter(too_often).map(told).collect()
 }
 
 /// Checks the queue and the item number that the dead letter names.
-fn place(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value, u64>) -> Vec<String> {
+fn check_origin(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value, u64>) -> Vec<String> {
     let mut found = Vec::new();
     if history.queues.get(usize::from(letter.of)).is_none_or(|rules| rules.name != letter.queue) {
         found.push(format!("found among those of queue {}", letter.of));
@@ -87,15 +89,15 @@ fn place(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value, u64>)
 }
 
 /// Checks the reason that the dead letter gives.
-fn reason(history: &History, letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec<String> {
+fn reason(history: &History, letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
     let (reason, attempts) = (letter.reason, letter.attempts);
     let most = most_attempts(history, letter.of);
     let is_right = match reason {
-        Death::TooManyAttempts => most.is_some_and(|most| attempts >= most),
-        Death::Rejected => said
+        DeadLetterReason::TooManyAttempts => most.is_some_and(|most| attempts >= most),
+        DeadLetterReason::Rejected => said
             .iter()
-            .any(|said| said.kind == Kind::Reject && said.may_have_counted() && said.delivery.attempt == attempts),
-        Death::Unspecified => false,
+            .any(|said| said.kind == Kind::Reject && said.may_have_taken_effect() && said.delivery.attempt == attempts),
+        DeadLetterReason::Unspecified => false,
     };
     let mut found = Vec::new();
     if !is_right {
@@ -108,7 +110,11 @@ fn reason(history: &History, letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec
 }
 
 /// Checks that the item was never acknowledged, and not delivered after it became a dead letter.
-fn life(letter: &DeadLetter, got: &[&Got<'_>], said: &[&Settling<'_>]) -> Vec<String> {
+fn check_not_acked_or_redelivered(
+    letter: &DeadLetter,
+    got: &[&ObservedDelivery<'_>],
+    said: &[&Settlement<'_>],
+) -> Vec<String> {
     let mut found = Vec::new();
     let acked = said.iter().filter(|said| {
         said.kind == Kind::Ack && [Some(AckResult::Acked), Some(AckResult::AlreadyAcked)].contains(&said.result)
@@ -121,12 +127,12 @@ fn life(letter: &DeadLetter, got: &[&Got<'_>], said: &[&Settling<'_>]) -> Vec<St
 }
 
 /// Checks the dead letter's list of failed deliveries, which must include the consumers' nacks and rejections.
-fn past(letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec<String> {
+fn check_failures(letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
     let mut found = Vec::new();
     if letter.failures.is_empty() || !letter.failures.is_sorted_by(|(earlier, _), (later, _)| earlier < later) {
         found.push(format!("it tells of {:?}", letter.failures));
     }
-    for said in said.iter().filter(|said| said.is_give_back() && said.counted()) {
+    for said in said.iter().filter(|said| said.is_nack_or_reject() && said.counted()) {
         let kind = if said.kind == Kind::Reject { Failure::Rejected } else { Failure::Nacked };
         let attempt = said.delivery.attempt;
         let told_of = letter.failures.iter().find(|(of, _)| *of == attempt);
@@ -141,45 +147,52 @@ fn past(letter: &DeadLetter, said: &[&Settling<'_>]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{MAX_ATTEMPTS, Story, delivery, unknown, value};
+    use super::super::story::{HistoryBuilder, MAX_ATTEMPTS, delivery, unknown, value};
     use super::*;
 
-    fn delivered(attempts: u32) -> Story {
-        let sent = Story::begin().send(1, 1, 1, 1);
+    fn delivered(attempts: u32) -> HistoryBuilder {
+        let sent = HistoryBuilder::begin().send(1, 1, 1, 1);
         (1..=attempts).fold(sent, |story, attempt| {
             story.receive(value(1, 1), delivery(1, attempt), 1, u64::from(attempt) * 2).wait_ms(5_100)
         })
     }
 
-    fn dead(story: Story, attempts: u32, reason: Death) -> Vec<String> {
+    fn dead(story: HistoryBuilder, attempts: u32, reason: DeadLetterReason) -> Vec<String> {
         check(&story.dead(value(1, 1), delivery(1, attempts), reason, 9).end(), 0)
     }
 
     /// Applies `change` to a valid dead letter whose leases expired, and returns the number of violations.
-    fn otherwise(change: impl FnOnce(&mut DeadLetter)) -> usize {
-        let mut history = delivered(2).dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 9).end();
+    fn violations_after(change: impl FnOnce(&mut DeadLetter)) -> usize {
+        let mut history = delivered(2).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9).end();
         change(&mut history.endings[0].dead_letters[0]);
         check(&history, 0).len()
     }
 
     #[test]
     fn dead_letter_after_max_attempts_or_rejection_is_valid() {
-        assert_eq!(dead(delivered(MAX_ATTEMPTS), MAX_ATTEMPTS, Death::TooManyAttempts), Vec::<String>::new());
         assert_eq!(
-            dead(delivered(1), MAX_ATTEMPTS, Death::TooManyAttempts),
+            dead(delivered(MAX_ATTEMPTS), MAX_ATTEMPTS, DeadLetterReason::TooManyAttempts),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            dead(delivered(1), MAX_ATTEMPTS, DeadLetterReason::TooManyAttempts),
             Vec::<String>::new(),
             "one was not heard of"
         );
-        assert_eq!(dead(delivered(1).reject(delivery(1, 1), 9), 1, Death::Rejected), Vec::<String>::new());
+        assert_eq!(dead(delivered(1).reject(delivery(1, 1), 9), 1, DeadLetterReason::Rejected), Vec::<String>::new());
         let call = Call::Nack { queue: 0, deliveries: vec![delivery(1, 1)], delay_ms: None, reject: true };
-        assert_eq!(dead(delivered(1).then(call, unknown()), 1, Death::Rejected), Vec::<String>::new());
+        assert_eq!(dead(delivered(1).then(call, unknown()), 1, DeadLetterReason::Rejected), Vec::<String>::new());
     }
 
     #[test]
     fn dead_letter_with_an_unjustified_reason_is_a_violation() {
-        assert_eq!(dead(delivered(1), 1, Death::TooManyAttempts).len(), 1);
-        assert_eq!(dead(delivered(1), 1, Death::Rejected).len(), 1);
-        assert_eq!(dead(delivered(2).reject(delivery(1, 1), 4), 2, Death::Rejected).len(), 2, "another attempt");
+        assert_eq!(dead(delivered(1), 1, DeadLetterReason::TooManyAttempts).len(), 1);
+        assert_eq!(dead(delivered(1), 1, DeadLetterReason::Rejected).len(), 1);
+        assert_eq!(
+            dead(delivered(2).reject(delivery(1, 1), 4), 2, DeadLetterReason::Rejected).len(),
+            2,
+            "another attempt"
+        );
     }
 
     #[test]
@@ -198,33 +211,33 @@ mod tests {
     #[test]
     fn acknowledged_item_among_dead_letters_is_a_violation() {
         let acked = delivered(2).ack(delivery(1, 2), AckResult::Acked, 8);
-        assert_eq!(dead(acked, 2, Death::TooManyAttempts).len(), 1);
+        assert_eq!(dead(acked, 2, DeadLetterReason::TooManyAttempts).len(), 1);
         let stale = delivered(2).ack(delivery(1, 2), AckResult::Stale, 8);
-        assert_eq!(dead(stale, 2, Death::TooManyAttempts), Vec::<String>::new());
+        assert_eq!(dead(stale, 2, DeadLetterReason::TooManyAttempts), Vec::<String>::new());
         let doubtful = delivered(2).ack_unknown(delivery(1, 2));
-        assert_eq!(dead(doubtful, 2, Death::TooManyAttempts), Vec::<String>::new());
+        assert_eq!(dead(doubtful, 2, DeadLetterReason::TooManyAttempts), Vec::<String>::new());
     }
 
     #[test]
     fn delivery_after_dead_lettering_is_a_violation() {
         let later = || delivered(1).receive(value(1, 1), delivery(1, 2), 1, 12);
-        assert_eq!(dead(later(), 2, Death::TooManyAttempts).len(), 1);
+        assert_eq!(dead(later(), 2, DeadLetterReason::TooManyAttempts).len(), 1);
         let handed = delivered(2).handed(7, value(1, 1), delivery(1, 2), 1, Some(10));
-        assert_eq!(dead(handed, 2, Death::TooManyAttempts).len(), 1);
+        assert_eq!(dead(handed, 2, DeadLetterReason::TooManyAttempts).len(), 1);
     }
 
     #[test]
     fn dead_letter_with_wrong_origin_or_failure_list_is_a_violation() {
-        assert_eq!(otherwise(|_| {}), 0);
-        assert_eq!(otherwise(|letter| letter.queue = "work".to_owned()), 1);
-        assert_eq!(otherwise(|letter| letter.item = 2), 1);
-        assert_eq!(otherwise(|letter| letter.reason = Death::Unspecified), 1);
-        assert_eq!(otherwise(|letter| letter.failures.clear()), 1);
-        assert_eq!(otherwise(|letter| letter.failures.reverse()), 1);
-        let twice = delivered(2).dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 9);
-        assert_eq!(dead(twice, 2, Death::TooManyAttempts).len(), 1);
-        let given_back = delivered(1).nack(delivery(1, 1), None, AckResult::Acked, 3);
-        let given_back = given_back.receive(value(1, 1), delivery(1, 2), 1, 4);
-        assert_eq!(dead(given_back, 2, Death::TooManyAttempts).len(), 1, "it tells of a lease that ended");
+        assert_eq!(violations_after(|_| {}), 0);
+        assert_eq!(violations_after(|letter| letter.queue = "work".to_owned()), 1);
+        assert_eq!(violations_after(|letter| letter.item = 2), 1);
+        assert_eq!(violations_after(|letter| letter.reason = DeadLetterReason::Unspecified), 1);
+        assert_eq!(violations_after(|letter| letter.failures.clear()), 1);
+        assert_eq!(violations_after(|letter| letter.failures.reverse()), 1);
+        let twice = delivered(2).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9);
+        assert_eq!(dead(twice, 2, DeadLetterReason::TooManyAttempts).len(), 1);
+        let nacked = delivered(1).nack(delivery(1, 1), None, AckResult::Acked, 3);
+        let nacked = nacked.receive(value(1, 1), delivery(1, 2), 1, 4);
+        assert_eq!(dead(nacked, 2, DeadLetterReason::TooManyAttempts).len(), 1, "it tells of a lease that ended");
     }
 }

@@ -11,12 +11,12 @@ use crate::history::{Call, History, Operation, Value};
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let sent = delayed(history, room);
-    let mut given_back: BTreeMap<(u16, u64), Vec<Wait<'_>>> = BTreeMap::new();
-    for settling in deliveries::settlings(history, room).into_iter().filter(|settling| settling.counted()) {
-        if let Kind::Nack { delay_us: Some(delay) } = settling.kind {
-            let ready = settling.operation.invoked.saturating_add(delay);
-            let waits = given_back.entry((settling.queue, settling.delivery.item)).or_default();
-            waits.push(Wait { attempt: settling.delivery.attempt, ready, nack: settling.operation });
+    let mut nacked: BTreeMap<(u16, u64), Vec<Wait<'_>>> = BTreeMap::new();
+    for settlement in deliveries::settlements(history, room).into_iter().filter(|settlement| settlement.counted()) {
+        if let Kind::Nack { delay_us: Some(delay) } = settlement.kind {
+            let ready = settlement.operation.invoked.saturating_add(delay);
+            let waits = nacked.entry((settlement.queue, settlement.delivery.item)).or_default();
+            waits.push(Wait { attempt: settlement.delivery.attempt, ready, nack: settlement.operation });
         }
     }
     let mut found = Vec::new();
@@ -28,7 +28,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             let ready = *ready as f64 / 1e6;
             found.push(format!("item {number} by {} before {ready:.3} s, as {} asked", got.told(), told(send)));
         }
-        let waits = given_back.get(&(got.queue, number)).into_iter().flatten();
+        let waits = nacked.get(&(got.queue, number)).into_iter().flatten();
         let early = waits.filter(|wait| wait.attempt < got.attempt() && is_early(wait.ready));
         found.extend(early.map(|wait| {
             let ready = wait.ready as f64 / 1e6;
@@ -62,26 +62,26 @@ fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)>
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, nack, refused, send_of, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, nack, refused, send_of, unknown, value};
     use super::*;
     use crate::history::{AckResult, ItemOptions};
 
     const LATER: ItemOptions =
         ItemOptions { priority: 0, delay_ms: 6_000, group: None, named: true, again: false, large_bytes: None };
 
-    fn received(story: Story, attempt: u32) -> Vec<String> {
+    fn received(story: HistoryBuilder, attempt: u32) -> Vec<String> {
         check(&story.receive(value(1, 1), delivery(1, attempt), 1, 9).end(), 0)
     }
 
     #[test]
     fn delivery_before_the_send_delay_ends_is_a_violation() {
-        let sent = || Story::begin().send_with(LATER, 1, 1, 1, 1);
+        let sent = || HistoryBuilder::begin().send_with(LATER, 1, 1, 1, 1);
         assert!(received(sent().wait_ms(6_000), 1).is_empty());
         assert!(received(sent().wait_ms(4_000), 1).is_empty(), "within the allowance");
         assert_eq!(received(sent().wait_ms(3_000), 1).len(), 1);
         let streamed = sent().wait_ms(3_000).handed(7, value(1, 1), delivery(1, 1), 1, Some(2));
         assert_eq!(check(&streamed.end(), 0).len(), 1);
-        let unheard = || Story::begin().then(send_of(LATER, value(1, 1)), unknown());
+        let unheard = || HistoryBuilder::begin().then(send_of(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
         // The first of the two sends may be the one that took effect.
         assert!(received(unheard().wait_ms(3_000).send_with(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn delivery_before_the_nack_delay_ends_is_a_violation() {
-        let sent = || Story::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2);
+        let sent = || HistoryBuilder::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2);
         let back = |result| sent().nack(delivery(1, 1), Some(6_000), result, 3);
         assert!(received(back(AckResult::Acked).wait_ms(6_000), 2).is_empty());
         assert_eq!(received(back(AckResult::Acked).wait_ms(3_000), 2).len(), 1);

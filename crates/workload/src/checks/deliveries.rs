@@ -2,11 +2,11 @@
 //! share this code.
 
 use super::order::told;
-use crate::history::{AckResult, Answer, Call, Delivery, Handed, History, Operation, Received};
+use crate::history::{AckResult, Answer, Call, Delivery, History, Operation, Received, StreamDelivery};
 
 /// A delivery as a consumer received it.
 #[derive(Clone, Copy)]
-pub struct Got<'a> {
+pub struct ObservedDelivery<'a> {
     pub queue: u16,
     pub received: &'a Received,
     pub lease_us: u64,
@@ -28,10 +28,10 @@ pub struct Got<'a> {
 #[derive(Clone, Copy)]
 enum Source<'a> {
     Receive(&'a Operation),
-    Stream(&'a Handed),
+    Stream(&'a StreamDelivery),
 }
 
-impl Got<'_> {
+impl ObservedDelivery<'_> {
     /// Describes the delivery for a violation message.
     pub fn told(&self) -> String {
         match self.source {
@@ -51,7 +51,7 @@ impl Got<'_> {
 }
 
 /// Returns all deliveries in a room.
-pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
+pub fn all(history: &History, room: usize) -> Vec<ObservedDelivery<'_>> {
     let mut all = Vec::new();
     for operation in history.of_room(room) {
         let (Call::Receive { queue, lease_ms }, Some(Answer::Received { deliveries })) =
@@ -59,7 +59,7 @@ pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
         else {
             continue;
         };
-        all.extend(deliveries.iter().map(|received| Got {
+        all.extend(deliveries.iter().map(|received| ObservedDelivery {
             queue: *queue,
             received,
             lease_us: lease_ms * 1_000,
@@ -74,7 +74,7 @@ pub fn all(history: &History, room: usize) -> Vec<Got<'_>> {
     }
     let times = Times::of(history, room);
     for consumption in history.consumptions.iter().filter(|consumption| consumption.room == room) {
-        all.extend(consumption.handed.iter().map(|handed| Got {
+        all.extend(consumption.handed.iter().map(|handed| ObservedDelivery {
             queue: consumption.queue,
             received: &handed.received,
             lease_us: consumption.lease_ms * 1_000,
@@ -121,7 +121,7 @@ impl Times {
 
 /// A consumer's call about one delivery: an acknowledgement, a nack, a rejection or an extension.
 #[derive(Clone, Copy)]
-pub struct Settling<'a> {
+pub struct Settlement<'a> {
     pub queue: u16,
     pub delivery: Delivery,
     /// `None` if the outcome of the call is unknown.
@@ -138,24 +138,24 @@ pub enum Kind {
     Extend { lease_us: u64 },
 }
 
-impl Settling<'_> {
+impl Settlement<'_> {
     /// True if the call took effect.
     pub fn counted(&self) -> bool {
         self.result == Some(AckResult::Acked)
     }
 
     /// True if the call took effect or its outcome is unknown.
-    pub fn may_have_counted(&self) -> bool {
+    pub fn may_have_taken_effect(&self) -> bool {
         self.result.is_none() || self.counted()
     }
 
-    pub fn is_give_back(&self) -> bool {
+    pub fn is_nack_or_reject(&self) -> bool {
         matches!(self.kind, Kind::Nack { .. } | Kind::Reject)
     }
 }
 
 /// Returns all acks, nacks, rejections and extensions in a room, except for calls that were refused.
-pub fn settlings(history: &History, room: usize) -> Vec<Settling<'_>> {
+pub fn settlements(history: &History, room: usize) -> Vec<Settlement<'_>> {
     let mut all = Vec::new();
     for operation in history.of_room(room) {
         let (queue, deliveries, kind) = match &operation.call {
@@ -175,7 +175,7 @@ pub fn settlings(history: &History, room: usize) -> Vec<Settling<'_>> {
             _ => continue,
         };
         let each = deliveries.iter().zip(results);
-        all.extend(each.map(|(delivery, result)| Settling { queue, delivery: *delivery, result, kind, operation }));
+        all.extend(each.map(|(delivery, result)| Settlement { queue, delivery: *delivery, result, kind, operation }));
     }
     all
 }

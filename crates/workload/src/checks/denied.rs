@@ -36,12 +36,12 @@ fn was_there(history: &History, asked: &Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, post, push, refused};
+    use super::super::story::{HistoryBuilder, delivery, done, post, push, refused};
     use super::*;
 
     #[test]
     fn error_that_the_workload_cannot_cause_is_a_violation() {
-        let limited = Story::begin().then(post(1, 1), refused("OVERLOADED"));
+        let limited = HistoryBuilder::begin().then(post(1, 1), refused("OVERLOADED"));
         assert!(check(&limited.end(), 0).is_empty());
         let ack = Call::Ack { queue: 0, deliveries: vec![delivery(1, 1)] };
         for (call, reason) in [
@@ -50,16 +50,16 @@ mod tests {
             (ack, "DELIVERY_UNKNOWN"),
             (push(1, 1), "NEED_SYNC"),
         ] {
-            assert_eq!(check(&Story::begin().then(call, refused(reason)).end(), 0).len(), 1, "{reason}");
+            assert_eq!(check(&HistoryBuilder::begin().then(call, refused(reason)).end(), 0).len(), 1, "{reason}");
         }
     }
 
     #[test]
     fn document_not_found_is_a_violation_after_an_acknowledged_push() {
         let read = || Call::DescribeDocument { document: 0 };
-        let early = Story::begin().then(read(), refused("DOCUMENT_NOT_FOUND")).then(push(1, 1), done(1));
+        let early = HistoryBuilder::begin().then(read(), refused("DOCUMENT_NOT_FOUND")).then(push(1, 1), done(1));
         assert!(check(&early.end(), 0).is_empty());
-        let lost = Story::begin().then(push(1, 1), done(1)).then(read(), refused("DOCUMENT_NOT_FOUND"));
+        let lost = HistoryBuilder::begin().then(push(1, 1), done(1)).then(read(), refused("DOCUMENT_NOT_FOUND"));
         assert_eq!(check(&lost.end(), 0).len(), 1);
     }
 }

@@ -57,19 +57,20 @@ fn lacks(history: &History, room: usize, document: u16, copy: &DocumentCopy) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, done, push, unknown};
+    use super::super::story::{HistoryBuilder, done, push, unknown};
     use super::*;
 
     #[test]
     fn equal_copies_with_all_acknowledged_tokens_are_valid() {
-        let story = Story::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
+        let story =
+            HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
         let story = story.copy("[w2-1][w1-1]").copy("[w2-1][w1-1]");
         assert_eq!(check(&story.end(), 0), Vec::<String>::new());
     }
 
     #[test]
     fn lost_token_or_differing_copies_are_a_violation() {
-        let typed = || Story::begin().then(push(1, 1), done(1)).then(push(2, 1), done(2));
+        let typed = || HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(2, 1), done(2));
         assert_eq!(check(&typed().copy("[w1-1]").copy("[w1-1]").end(), 0).len(), 1, "one is lost");
         assert_eq!(check(&typed().copy("[w1-1][w2-1]").copy("[w2-1][w1-1]").end(), 0).len(), 1, "they differ");
         assert_eq!(check(&typed().end(), 0).len(), 1, "nobody has it");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::history::{Answer, Call, Death, ErrandTold, History, Operation, Outcome};
+use crate::history::{Answer, Call, DeadLetterReason, History, Operation, Outcome, RareOutcome};
 
 /// Outcome counts for one kind of operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Demand {
     pub const RARE: [&str; 4] = ["post again", "nack", "reject", "extend"];
 
     /// Queue events that must be observed as often as the rare operations.
-    pub const SIGHTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
+    pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
     pub fn new(operations: u64) -> Demand {
         Demand { operations, large_items: 0, faults: Vec::new(), faults_in_all: 0 }
@@ -85,7 +85,8 @@ impl Demand {
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.missing_operations(tally);
         let rare = self.operations.div_ceil(20);
-        for (sight, wanted) in Demand::SIGHTS.map(|sight| (sight, rare)).into_iter().chain([(LARGE, self.large_items)])
+        for (sight, wanted) in
+            Demand::OBSERVED_EVENTS.map(|sight| (sight, rare)).into_iter().chain([(LARGE, self.large_items)])
         {
             let seen = tally.sights.get(sight).copied().unwrap_or_default();
             if seen < wanted {
@@ -130,8 +131,8 @@ impl Tally {
         for errand in &history.errands {
             let outcomes = tally.operations.entry(errand.call.kind()).or_default();
             match errand.told {
-                ErrandTold::Unknown(_) => outcomes.unknown += 1,
-                ErrandTold::Done | ErrandTold::Label(_) => outcomes.ok += 1,
+                RareOutcome::Unknown(_) => outcomes.unknown += 1,
+                RareOutcome::Done | RareOutcome::Label(_) => outcomes.ok += 1,
                 _ => outcomes.refused += 1,
             }
         }
@@ -158,7 +159,7 @@ impl Tally {
         }
         for letter in history.endings.iter().flat_map(|ending| &ending.dead_letters) {
             see("dead letter", 1);
-            see("dead letter, rejected", usize::from(letter.reason == Death::Rejected));
+            see("dead letter, rejected", usize::from(letter.reason == DeadLetterReason::Rejected));
         }
     }
 
@@ -204,14 +205,14 @@ impl fmt::Display for Tally {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, post, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, done, post, unknown, value};
     use super::super::{Verdict, judge};
     use super::*;
     use crate::history::{Fault, ItemOptions};
 
     #[test]
     fn empty_run_is_not_enough_evidence() {
-        let verdict = judge(&Story::begin().end(), &Demand::new(1));
+        let verdict = judge(&HistoryBuilder::begin().end(), &Demand::new(1));
         let Verdict::NotEnoughEvidence(_, missing) = verdict else { panic!("{verdict:?}") };
         assert!(missing.iter().any(|what| what.contains("push: 0 acknowledged")), "{missing:?}");
     }
@@ -220,12 +221,12 @@ mod tests {
     fn missing_dead_letters_duplicates_and_stream_deliveries_are_reported() {
         let missing = |history: &History| Demand::new(1).missing(history, &Tally::of(history));
         let sights = |history: &History, what: &str| missing(history).iter().any(|lacks| lacks.starts_with(what));
-        let bare = Story::begin().end();
+        let bare = HistoryBuilder::begin().end();
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let story = Story::begin().duplicate(named, value(1, 1), 1, 1);
+        let story = HistoryBuilder::begin().duplicate(named, value(1, 1), 1, 1);
         let story = story.handed(7, value(1, 1), delivery(1, 1), 1, Some(2));
-        let full = story.dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 3).end();
-        for what in Demand::SIGHTS {
+        let full = story.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).end();
+        for what in Demand::OBSERVED_EVENTS {
             assert!(sights(&bare, what), "{what}");
             assert!(!sights(&full, what), "{what}");
         }
@@ -234,7 +235,7 @@ mod tests {
     #[test]
     fn required_large_items_are_reported_when_missing() {
         let missing = |options| {
-            let history = Story::begin().send_with(options, 1, 1, 1, 1).end();
+            let history = HistoryBuilder::begin().send_with(options, 1, 1, 1, 1).end();
             let missing = Demand::new(0).large_items(1).missing(&history, &Tally::of(&history));
             missing.iter().any(|lacks| lacks.starts_with("large item"))
         };
@@ -244,7 +245,7 @@ mod tests {
 
     #[test]
     fn required_fault_is_reported_when_missing() {
-        let mut history = Story::begin().end();
+        let mut history = HistoryBuilder::begin().end();
         let demand = Demand::new(0).and("power cut", 1);
         assert!(demand.missing(&history, &Tally::of(&history)).iter().any(|what| what.starts_with("power cut")));
         let (kind, detail) = ("power cut".to_owned(), String::new());
@@ -254,14 +255,17 @@ mod tests {
 
     #[test]
     fn violation_takes_precedence_over_missing_evidence() {
-        let lost = Story::begin().then(post(1, 1), done(1)).end();
+        let lost = HistoryBuilder::begin().then(post(1, 1), done(1)).end();
         assert!(matches!(judge(&lost, &Demand::new(1_000)), Verdict::Violations(..)));
     }
 
     #[test]
     fn operations_with_unknown_outcome_are_counted_separately() {
-        let history =
-            Story::begin().then(post(1, 1), done(1)).then(post(1, 2), unknown()).log(&[(1, value(1, 1))]).end();
+        let history = HistoryBuilder::begin()
+            .then(post(1, 1), done(1))
+            .then(post(1, 2), unknown())
+            .log(&[(1, value(1, 1))])
+            .end();
         let tally = Tally::of(&history);
         assert_eq!(tally.operations["post"], Outcomes { ok: 1, refused: 0, unknown: 1 });
         assert_eq!(tally.all(), 2);

@@ -1,7 +1,7 @@
 //! Checks that each client following a room's log receives exactly the log's messages up to its cursor, in order and
 //! once, across all its resumptions.
 
-use crate::history::{Heard, History};
+use crate::history::{History, LoggedMessage};
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let log = &history.endings[room].log;
@@ -21,16 +21,16 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Describes the first position at which two logs differ.
-fn difference(heard: &[Heard], log: &[Heard]) -> Option<String> {
-    let name = |heard: &Heard| format!("{} at revision {}", super::named(heard.value), heard.revision);
+fn difference(heard: &[LoggedMessage], log: &[LoggedMessage]) -> Option<String> {
+    let name = |heard: &LoggedMessage| format!("{} at revision {}", super::named(heard.value), heard.revision);
     let place = (0..heard.len().max(log.len())).find(|place| heard.get(*place) != log.get(*place))?;
-    let shown = |log: &[Heard]| log.get(place).map_or_else(|| "nothing".to_owned(), name);
+    let shown = |log: &[LoggedMessage]| log.get(place).map_or_else(|| "nothing".to_owned(), name);
     Some(format!("message {place} is {}, in the log it is {}", shown(heard), shown(log)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, value};
+    use super::super::story::{HistoryBuilder, value};
     use super::*;
 
     fn log() -> [(u64, crate::history::Value); 3] {
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn subscriber_with_the_whole_log_up_to_its_cursor_is_valid() {
-        let story = Story::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
+        let story = HistoryBuilder::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
         assert_eq!(check(&story.end(), 0), Vec::<String>::new());
     }
 
@@ -53,10 +53,10 @@ mod tests {
             vec![first, second, third, (10, value(3, 3))],
             vec![first, (4, value(8, 8)), third],
         ] {
-            let story = Story::begin().log(&log()).follower(&told, 9);
+            let story = HistoryBuilder::begin().log(&log()).follower(&told, 9);
             assert_eq!(check(&story.end(), 0).len(), 1, "{told:?}");
         }
-        let mut history = Story::begin().log(&log()).follower(&log(), 9).end();
+        let mut history = HistoryBuilder::begin().log(&log()).follower(&log(), 9).end();
         history.transcripts[0].breaks.push("a gap".to_owned());
         assert_eq!(check(&history, 0).len(), 1);
     }

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::deliveries::{self, Got, Kind, Settling};
+use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use crate::history::{AckResult, Answer, Call, History, Value, numbered};
 
 /// The recorded deliveries and acks of one item in a group.
 #[derive(Default)]
 struct Item<'a> {
-    deliveries: Vec<Got<'a>>,
-    acks: Vec<Settling<'a>>,
+    deliveries: Vec<ObservedDelivery<'a>>,
+    acks: Vec<Settlement<'a>>,
     /// Revision at which the item was dead-lettered.
     died: Option<u64>,
 }
@@ -23,9 +23,9 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     for got in deliveries::all(history, room) {
         items.entry((got.queue, got.received.delivery.item)).or_default().deliveries.push(got);
     }
-    for settling in deliveries::settlings(history, room) {
-        if settling.kind == Kind::Ack && settling.result != Some(AckResult::Stale) {
-            items.entry((settling.queue, settling.delivery.item)).or_default().acks.push(settling);
+    for settlement in deliveries::settlements(history, room) {
+        if settlement.kind == Kind::Ack && settlement.result != Some(AckResult::Stale) {
+            items.entry((settlement.queue, settlement.delivery.item)).or_default().acks.push(settlement);
         }
     }
     for letter in &history.endings[room].dead_letters {
@@ -89,7 +89,7 @@ fn complaints(group: u16, items: &[(u64, Item<'_>)]) -> Vec<String> {
 
 impl Item<'_> {
     /// Returns the delivery with the lowest known revision.
-    fn first(&self) -> Option<&Got<'_>> {
+    fn first(&self) -> Option<&ObservedDelivery<'_>> {
         self.deliveries.iter().filter(|got| got.revision.is_some()).min_by_key(|got| got.revision)
     }
 
@@ -106,20 +106,20 @@ impl Item<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, send_of, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, send_of, unknown, value};
     use super::*;
-    use crate::history::{Death, ItemOptions};
+    use crate::history::{DeadLetterReason, ItemOptions};
 
     const GROUPED: ItemOptions =
         ItemOptions { priority: 0, delay_ms: 0, group: Some(4), named: false, again: false, large_bytes: None };
 
     /// Returns a history with two items in one group, of which the first has been delivered.
-    fn begun() -> Story {
-        let sent = Story::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
+    fn begun() -> HistoryBuilder {
+        let sent = HistoryBuilder::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
         sent.receive(value(1, 1), delivery(1, 1), 1, 3)
     }
 
-    fn second(story: Story, revision: u64) -> Story {
+    fn second(story: HistoryBuilder, revision: u64) -> HistoryBuilder {
         story.receive(value(1, 2), delivery(2, 1), 2, revision)
     }
 
@@ -127,11 +127,12 @@ mod tests {
     fn next_group_item_after_ack_or_dead_letter_is_valid() {
         let acked = second(begun().ack(delivery(1, 1), AckResult::Acked, 4), 5);
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
-        let dead = second(begun(), 5).dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 4);
+        let dead = second(begun(), 5).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 4);
         assert_eq!(check(&dead.end(), 0), Vec::<String>::new());
         let doubtful = second(begun().ack_unknown(delivery(1, 1)), 5);
         assert_eq!(check(&doubtful.end(), 0), Vec::<String>::new());
-        let others = Story::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
+        let others =
+            HistoryBuilder::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
         assert_eq!(check(&second(others, 4).end(), 0), Vec::<String>::new(), "items without a group");
     }
 
@@ -141,7 +142,7 @@ mod tests {
         assert_eq!(check(&second(begun().ack(delivery(1, 1), AckResult::Stale, 4), 5).end(), 0).len(), 1);
         let late = second(begun(), 4).ack(delivery(1, 1), AckResult::Acked, 5);
         assert_eq!(check(&late.end(), 0).len(), 1);
-        let later_dead = second(begun(), 4).dead(value(1, 1), delivery(1, 1), Death::Rejected, 5);
+        let later_dead = second(begun(), 4).dead(value(1, 1), delivery(1, 1), DeadLetterReason::Rejected, 5);
         assert_eq!(check(&later_dead.end(), 0).len(), 1);
         let streamed = begun().handed(7, value(1, 2), delivery(2, 1), 2, Some(4));
         assert_eq!(check(&streamed.end(), 0).len(), 1);
@@ -149,7 +150,7 @@ mod tests {
 
     #[test]
     fn group_items_delivered_out_of_order_are_a_violation() {
-        let sent = || Story::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
+        let sent = || HistoryBuilder::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
         let swapped = second(sent(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         let swapped = swapped.receive(value(1, 1), delivery(1, 1), 1, 5).ack(delivery(1, 1), AckResult::Acked, 6);
         assert_eq!(check(&swapped.end(), 0).len(), 2);
@@ -160,7 +161,8 @@ mod tests {
 
     #[test]
     fn item_with_unknown_send_outcome_is_ordered_by_its_number() {
-        let story = || Story::begin().then(send_of(GROUPED, value(1, 1)), unknown()).send_with(GROUPED, 1, 2, 2, 2);
+        let story =
+            || HistoryBuilder::begin().then(send_of(GROUPED, value(1, 1)), unknown()).send_with(GROUPED, 1, 2, 2, 2);
         let fine = second(story(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         assert_eq!(check(&fine.end(), 0), Vec::<String>::new());
         let overtaken = second(story(), 3).receive(value(1, 1), delivery(1, 1), 1, 4);

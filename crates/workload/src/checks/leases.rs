@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use super::deliveries::{self, Got, Kind, Settling};
+use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, History};
 
@@ -22,7 +22,7 @@ pub const ALLOWANCE_US: u64 = 2_000_000;
 struct Item<'a> {
     /// Sorted by attempt number.
     leases: Vec<Lease<'a>>,
-    settlings: Vec<Settling<'a>>,
+    settlements: Vec<Settlement<'a>>,
 }
 
 /// One delivery attempt, held by one consumer.
@@ -30,7 +30,7 @@ struct Item<'a> {
 struct Lease<'a> {
     attempt: u32,
     /// The first delivery of this attempt, used in violation messages.
-    got: Got<'a>,
+    got: ObservedDelivery<'a>,
     since: u64,
     until: u64,
     revision: Option<u64>,
@@ -38,7 +38,7 @@ struct Lease<'a> {
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let complaints = items(history, room).into_iter().flat_map(|((_, number), item)| {
-        let found = [item.overlaps(), item.stale_settlings(), item.early_ends()].concat();
+        let found = [item.overlaps(), item.stale_settlements(), item.early_ends()].concat();
         found.into_iter().map(move |what| format!("item {number}: {what}"))
     });
     complaints.collect()
@@ -50,8 +50,8 @@ fn items(history: &History, room: usize) -> BTreeMap<(u16, u64), Item<'_>> {
     for got in deliveries::all(history, room) {
         items.entry((got.queue, got.received.delivery.item)).or_default().take(got);
     }
-    for settling in deliveries::settlings(history, room) {
-        items.entry((settling.queue, settling.delivery.item)).or_default().settlings.push(settling);
+    for settlement in deliveries::settlements(history, room) {
+        items.entry((settlement.queue, settlement.delivery.item)).or_default().settlements.push(settlement);
     }
     items.values_mut().for_each(|item| item.leases.sort_by_key(|lease| lease.attempt));
     items
@@ -67,7 +67,7 @@ pub fn soonest(history: &History, room: usize) -> Option<i64> {
 
 impl<'a> Item<'a> {
     /// Adds a delivery. If a stream repeats an attempt that its consumer already holds, both count as one lease.
-    fn take(&mut self, got: Got<'a>) {
+    fn take(&mut self, got: ObservedDelivery<'a>) {
         let attempt = got.attempt();
         let same = self
             .leases
@@ -80,7 +80,7 @@ impl<'a> Item<'a> {
                 lease.revision = lease.revision.or(got.revision);
             }
             None => {
-                let Got { since, at: until, revision, .. } = got;
+                let ObservedDelivery { since, at: until, revision, .. } = got;
                 self.leases.push(Lease { attempt, got, since, until, revision });
             }
         }
@@ -88,20 +88,20 @@ impl<'a> Item<'a> {
 
     /// Returns the earliest time at which the lease may have ended, not counting the tolerance.
     fn earliest_end(&self, lease: &Lease<'_>) -> u64 {
-        let mine = || self.settlings.iter().filter(|settling| settling.delivery.attempt == lease.attempt);
-        let extended = |settling: &Settling<'_>| match settling.kind {
-            Kind::Extend { lease_us } => Some(settling.operation.invoked.saturating_add(lease_us)),
+        let mine = || self.settlements.iter().filter(|settlement| settlement.delivery.attempt == lease.attempt);
+        let extended = |settlement: &Settlement<'_>| match settlement.kind {
+            Kind::Extend { lease_us } => Some(settlement.operation.invoked.saturating_add(lease_us)),
             _ => None,
         };
         // A consumer makes its calls sequentially, so the last extension applies.
-        let counted = mine().filter(|settling| settling.counted()).filter_map(extended).next_back();
+        let counted = mine().filter(|settlement| settlement.counted()).filter_map(extended).next_back();
         let mut end = counted.unwrap_or(lease.since.saturating_add(lease.got.lease_us));
         end = end.min(lease.got.next_asked.unwrap_or(u64::MAX));
-        for settling in mine().filter(|settling| settling.may_have_counted()) {
-            match settling.kind {
-                Kind::Nack { .. } | Kind::Reject => end = end.min(settling.operation.invoked),
-                Kind::Extend { lease_us } if !settling.counted() => {
-                    end = end.min(settling.operation.invoked.saturating_add(lease_us));
+        for settlement in mine().filter(|settlement| settlement.may_have_taken_effect()) {
+            match settlement.kind {
+                Kind::Nack { .. } | Kind::Reject => end = end.min(settlement.operation.invoked),
+                Kind::Extend { lease_us } if !settlement.counted() => {
+                    end = end.min(settlement.operation.invoked.saturating_add(lease_us));
                 }
                 Kind::Ack | Kind::Extend { .. } => {}
             }
@@ -132,13 +132,13 @@ impl<'a> Item<'a> {
     }
 
     /// Finds calls that took effect although the item had already been redelivered.
-    fn stale_settlings(&self) -> Vec<String> {
+    fn stale_settlements(&self) -> Vec<String> {
         let mut found = Vec::new();
-        for settling in self.settlings.iter().filter(|settling| settling.counted()) {
-            let Some(revision) = settling.operation.revision() else { continue };
-            let attempt = settling.delivery.attempt;
+        for settlement in self.settlements.iter().filter(|settlement| settlement.counted()) {
+            let Some(revision) = settlement.operation.revision() else { continue };
+            let attempt = settlement.delivery.attempt;
             // An extension creates no revision; it returns the current one.
-            let is_extension = matches!(settling.kind, Kind::Extend { .. });
+            let is_extension = matches!(settlement.kind, Kind::Extend { .. });
             let newer = self.leases.iter().find(|newer| {
                 let is_before = |made: u64| made < revision || is_extension && made == revision;
                 newer.attempt > attempt && newer.revision.is_some_and(is_before)
@@ -146,7 +146,7 @@ impl<'a> Item<'a> {
             if let Some(newer) = newer {
                 found.push(format!(
                     "attempt {attempt}: {} counted after attempt {} by {}",
-                    told(settling.operation),
+                    told(settlement.operation),
                     newer.attempt,
                     newer.got.told()
                 ));
@@ -158,13 +158,13 @@ impl<'a> Item<'a> {
     /// Finds calls that were answered as stale although their lease had not expired.
     fn early_ends(&self) -> Vec<String> {
         let mut found = Vec::new();
-        for settling in self.settlings.iter().filter(|settling| settling.result == Some(AckResult::Stale)) {
-            let attempt = settling.delivery.attempt;
+        for settlement in self.settlements.iter().filter(|settlement| settlement.result == Some(AckResult::Stale)) {
+            let attempt = settlement.delivery.attempt;
             let Some(lease) = self.leases.iter().find(|lease| lease.attempt == attempt) else { continue };
-            let asked_until = settling.operation.answered.unwrap_or(u64::MAX);
+            let asked_until = settlement.operation.answered.unwrap_or(u64::MAX);
             if asked_until.saturating_add(ALLOWANCE_US) < self.earliest_end(lease) {
                 let ms = lease.got.lease_us / 1_000;
-                let (delivery, late) = (lease.got.told(), told(settling.operation));
+                let (delivery, late) = (lease.got.told(), told(settlement.operation));
                 found.push(format!("attempt {attempt}: a lease of {ms} ms had {delivery}, and {late}"));
             }
         }
@@ -174,15 +174,15 @@ impl<'a> Item<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, extend, nack, refused, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, extend, nack, refused, unknown, value};
     use super::*;
 
     /// Returns a history with one item under a 5 s lease.
-    fn held() -> Story {
-        Story::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2)
+    fn held() -> HistoryBuilder {
+        HistoryBuilder::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2)
     }
 
-    fn again(story: Story, attempt: u32, revision: u64) -> Story {
+    fn again(story: HistoryBuilder, attempt: u32, revision: u64) -> HistoryBuilder {
         story.receive(value(1, 1), delivery(1, attempt), 1, revision)
     }
 
@@ -214,7 +214,7 @@ mod tests {
     }
 
     /// Adds a delivery through a newly opened stream of consumer 7.
-    fn by_stream(story: Story, attempt: u32, revision: Option<u64>) -> Story {
+    fn by_stream(story: HistoryBuilder, attempt: u32, revision: Option<u64>) -> HistoryBuilder {
         story.handed(7, value(1, 1), delivery(1, attempt), 1, revision)
     }
 
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn nacked_item_may_be_redelivered_immediately() {
-        let given_back = || held().nack(delivery(1, 1), None, AckResult::Acked, 3);
-        assert_eq!(check(&again(given_back(), 2, 4).end(), 0), Vec::<String>::new());
+        let nacked = || held().nack(delivery(1, 1), None, AckResult::Acked, 3);
+        assert_eq!(check(&again(nacked(), 2, 4).end(), 0), Vec::<String>::new());
         let unheard = held().then(nack(delivery(1, 1), None), unknown());
         assert_eq!(check(&again(unheard, 2, 4).end(), 0), Vec::<String>::new());
         // A nack that certainly had no effect does not end the lease.
@@ -237,7 +237,7 @@ mod tests {
         assert_eq!(check(&again(stale, 2, 4).end(), 0).len(), 2);
         let refused = held().then(nack(delivery(1, 1), None), refused("OVERLOADED"));
         assert_eq!(check(&again(refused, 2, 4).end(), 0).len(), 1);
-        let after = again(given_back(), 2, 4).nack(delivery(1, 1), None, AckResult::Acked, 5);
+        let after = again(nacked(), 2, 4).nack(delivery(1, 1), None, AckResult::Acked, 5);
         assert_eq!(check(&after.end(), 0).len(), 1, "given back by who does not hold it");
     }
 
@@ -261,21 +261,21 @@ mod tests {
 
     #[test]
     fn stream_may_repeat_a_delivery_only_to_the_consumer_holding_it() {
-        let sent = || Story::begin().send(1, 1, 1, 1);
+        let sent = || HistoryBuilder::begin().send(1, 1, 1, 1);
         let twice = by_stream(by_stream(sent(), 1, Some(2)), 1, None);
         assert_eq!(check(&twice.end(), 0), Vec::<String>::new());
         let other = by_stream(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
         assert_eq!(check(&again(by_stream(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
         // The stream is old but the lease is recent: its revision is higher than that of a send invoked much later.
-        let late = Story::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
+        let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
         let soon = again(late.handed_since(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);
     }
 
     #[test]
     fn lease_may_end_when_its_consumer_opens_another_stream() {
-        let sent = Story::begin().send(1, 1, 1, 1);
+        let sent = HistoryBuilder::begin().send(1, 1, 1, 1);
         let mut history = again(by_stream(sent, 1, Some(2)), 2, 4).end();
         assert_eq!(check(&history, 0).len(), 1);
         let consumption = &mut history.consumptions[0];

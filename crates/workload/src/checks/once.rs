@@ -98,14 +98,14 @@ fn typed(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, post, push, send_of, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, done, post, push, send_of, unknown, value};
     use super::*;
-    use crate::history::{Death, ItemOptions};
+    use crate::history::{DeadLetterReason, ItemOptions};
 
     #[test]
     fn writes_that_take_effect_once_are_valid() {
         let again = Call::Post { value: value(1, 1), again: true };
-        let story = Story::begin()
+        let story = HistoryBuilder::begin()
             .then(post(1, 1), done(1))
             .then(again, done(1))
             .send(2, 1, 1, 2)
@@ -119,28 +119,33 @@ mod tests {
 
     #[test]
     fn write_that_takes_effect_twice_is_a_violation() {
-        let twice = Story::begin().log(&[(1, value(1, 1)), (2, value(1, 1))]);
+        let twice = HistoryBuilder::begin().log(&[(1, value(1, 1)), (2, value(1, 1))]);
         assert_eq!(check(&twice.end(), 0).len(), 1);
         let again = Call::Post { value: value(1, 1), again: true };
-        let other = Story::begin().then(post(1, 1), done(1)).then(again, done(2));
+        let other = HistoryBuilder::begin().then(post(1, 1), done(1)).then(again, done(2));
         assert_eq!(check(&other.end(), 0).len(), 1);
-        let items =
-            Story::begin().receive(value(2, 1), delivery(1, 1), 2, 3).receive(value(2, 1), delivery(2, 1), 2, 4);
+        let items = HistoryBuilder::begin().receive(value(2, 1), delivery(1, 1), 2, 3).receive(
+            value(2, 1),
+            delivery(2, 1),
+            2,
+            4,
+        );
         assert_eq!(check(&items.end(), 0).len(), 1);
-        assert_eq!(check(&Story::begin().copy("[w3-1][w3-1]").end(), 0).len(), 1);
+        assert_eq!(check(&HistoryBuilder::begin().copy("[w3-1][w3-1]").end(), 0).len(), 1);
     }
 
     #[test]
     fn two_items_for_one_message_id_are_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let once = || Story::begin().send_with(named, 2, 1, 1, 1);
+        let once = || HistoryBuilder::begin().send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
         assert_eq!(check(&once().send_with(named, 2, 1, 2, 2).end(), 0).len(), 1);
         // Either send may create the item if they overlap, or if the first has an unknown outcome.
-        let doubtful = || Story::begin().then(send_of(named, value(2, 1)), unknown()).send_with(named, 2, 1, 1, 1);
+        let doubtful =
+            || HistoryBuilder::begin().then(send_of(named, value(2, 1)), unknown()).send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&doubtful().end(), 0), Vec::<String>::new());
         let both = doubtful().receive(value(2, 1), delivery(1, 1), 1, 2);
-        let both = both.dead(value(2, 1), delivery(2, 1), Death::Rejected, 5);
+        let both = both.dead(value(2, 1), delivery(2, 1), DeadLetterReason::Rejected, 5);
         assert_eq!(check(&both.end(), 0).len(), 1, "delivered as one item and dead as another");
         let streamed = doubtful().handed(7, value(2, 1), delivery(1, 1), 1, Some(2));
         assert_eq!(check(&streamed.handed(7, value(2, 1), delivery(2, 1), 1, Some(3)).end(), 0).len(), 1);

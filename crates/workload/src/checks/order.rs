@@ -77,41 +77,49 @@ pub fn told(operation: &Operation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, done, post, unknown, value};
+    use super::super::story::{HistoryBuilder, done, post, unknown, value};
     use super::*;
 
     #[test]
     fn write_after_a_reply_must_have_a_higher_revision() {
-        let good = Story::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(5)).then(post(2, 1), done(6));
+        let good =
+            HistoryBuilder::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(5)).then(post(2, 1), done(6));
         assert!(real_time(&good.end(), 0).is_empty());
-        let lost = Story::begin().then(post(1, 1), done(5)).then(post(2, 1), done(5));
+        let lost = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(5));
         assert_eq!(real_time(&lost.end(), 0).len(), 1);
     }
 
     #[test]
     fn stale_read_from_a_deposed_leader_is_a_violation() {
-        let stale = Story::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(4));
+        let stale = HistoryBuilder::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(4));
         assert_eq!(real_time(&stale.end(), 0).len(), 1);
         // A read that is concurrent with the write may miss it.
-        let beside =
-            Story::begin().during(10, 20, None, post(1, 1), done(5)).during(15, 30, None, Call::GetRoom, done(4));
+        let beside = HistoryBuilder::begin().during(10, 20, None, post(1, 1), done(5)).during(
+            15,
+            30,
+            None,
+            Call::GetRoom,
+            done(4),
+        );
         assert!(real_time(&beside.end(), 0).is_empty());
     }
 
     #[test]
     fn retried_post_may_return_its_original_revision() {
         let again = Call::Post { value: value(1, 1), again: true };
-        let story = Story::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
+        let story = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
         assert!(real_time(&story.end(), 0).is_empty());
     }
 
     #[test]
     fn two_changes_do_not_share_a_revision() {
-        let good = Story::begin().during(1, 9, None, post(1, 1), done(5)).during(2, 8, None, post(2, 1), done(6));
+        let good =
+            HistoryBuilder::begin().during(1, 9, None, post(1, 1), done(5)).during(2, 8, None, post(2, 1), done(6));
         assert!(unique(&good.log(&[(5, value(1, 1)), (6, value(2, 1))]).end(), 0).is_empty());
-        let bad = Story::begin().during(1, 9, None, post(1, 1), done(5)).during(2, 8, None, post(2, 1), done(5));
+        let bad =
+            HistoryBuilder::begin().during(1, 9, None, post(1, 1), done(5)).during(2, 8, None, post(2, 1), done(5));
         assert_eq!(unique(&bad.end(), 0).len(), 1);
-        let overwritten = Story::begin().send(1, 1, 1, 5).then(post(2, 1), unknown()).log(&[(5, value(2, 1))]);
+        let overwritten = HistoryBuilder::begin().send(1, 1, 1, 5).then(post(2, 1), unknown()).log(&[(5, value(2, 1))]);
         assert_eq!(unique(&overwritten.end(), 0).len(), 1);
     }
 }

@@ -86,13 +86,13 @@ impl Asked {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, post, push, refused, send_of, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, done, post, push, refused, send_of, unknown, value};
     use super::*;
-    use crate::history::{Death, ItemOptions};
+    use crate::history::{DeadLetterReason, ItemOptions};
 
     #[test]
     fn data_from_acknowledged_or_unknown_writes_is_valid() {
-        let story = Story::begin()
+        let story = HistoryBuilder::begin()
             .then(post(1, 1), done(1))
             .then(post(1, 2), unknown())
             .then(push(2, 1), unknown())
@@ -105,33 +105,36 @@ mod tests {
 
     #[test]
     fn rejected_or_never_written_data_is_a_violation() {
-        let refused_message = Story::begin().then(post(1, 1), refused("TOO_LARGE")).log(&[(1, value(1, 1))]);
+        let refused_message = HistoryBuilder::begin().then(post(1, 1), refused("TOO_LARGE")).log(&[(1, value(1, 1))]);
         assert_eq!(check(&refused_message.end(), 0).len(), 1);
-        assert_eq!(check(&Story::begin().log(&[(1, value(9, 9))]).end(), 0).len(), 1);
+        assert_eq!(check(&HistoryBuilder::begin().log(&[(1, value(9, 9))]).end(), 0).len(), 1);
         // A value posted as a message must not appear as a queue item.
-        let swapped = Story::begin().then(post(1, 1), done(1)).receive(value(1, 1), delivery(1, 1), 1, 2);
+        let swapped = HistoryBuilder::begin().then(post(1, 1), done(1)).receive(value(1, 1), delivery(1, 1), 1, 2);
         assert_eq!(check(&swapped.end(), 0).len(), 1);
-        assert_eq!(check(&Story::begin().follower(&[(1, value(9, 9))], 1).end(), 0).len(), 1);
+        assert_eq!(check(&HistoryBuilder::begin().follower(&[(1, value(9, 9))], 1).end(), 0).len(), 1);
     }
 
     #[test]
     fn rejected_item_is_valid_only_if_it_was_resent() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let refused = || Story::begin().then(send_of(named, value(3, 1)), refused("OVERLOADED"));
+        let refused = || HistoryBuilder::begin().then(send_of(named, value(3, 1)), refused("OVERLOADED"));
         let again = refused().send_with(named, 3, 1, 1, 1).receive(value(3, 1), delivery(1, 1), 1, 2);
         assert_eq!(check(&again.end(), 0), Vec::<String>::new());
         assert_eq!(check(&refused().handed(7, value(3, 1), delivery(1, 1), 1, Some(2)).end(), 0).len(), 1);
-        assert_eq!(check(&refused().dead(value(3, 1), delivery(1, 1), Death::Rejected, 2).end(), 0).len(), 1);
+        assert_eq!(
+            check(&refused().dead(value(3, 1), delivery(1, 1), DeadLetterReason::Rejected, 2).end(), 0).len(),
+            1
+        );
     }
 
     #[test]
     fn corrupted_body_or_token_is_a_violation() {
-        let mut history = Story::begin().then(post(1, 1), done(1)).log(&[(1, value(1, 1))]).end();
+        let mut history = HistoryBuilder::begin().then(post(1, 1), done(1)).log(&[(1, value(1, 1))]).end();
         history.endings[0].log[0].value = None;
         assert_eq!(check(&history, 0).len(), 1);
-        let torn = Story::begin().then(push(2, 1), done(1)).then(push(2, 2), done(2)).copy("[w2-1[w2-2]]");
+        let torn = HistoryBuilder::begin().then(push(2, 1), done(1)).then(push(2, 2), done(2)).copy("[w2-1[w2-2]]");
         assert!(!check(&torn.end(), 0).is_empty());
-        let read = Story::begin().then(push(2, 1), done(1)).describe("[w2-1]x", 1);
+        let read = HistoryBuilder::begin().then(push(2, 1), done(1)).describe("[w2-1]x", 1);
         assert_eq!(check(&read.end(), 0).len(), 1);
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::deliveries::{self, Got, Kind, Settling};
+use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, History, Operation, Value, numbered};
 
@@ -16,10 +16,10 @@ use crate::history::{AckResult, Answer, Call, History, Operation, Value, numbere
 struct Item<'a> {
     /// Value and revision, if the send was acknowledged.
     sent: Option<(Value, u64)>,
-    deliveries: Vec<Got<'a>>,
+    deliveries: Vec<ObservedDelivery<'a>>,
     /// Successful acks of the item's deliveries.
-    acked: Vec<Settling<'a>>,
-    given_back: Vec<Settling<'a>>,
+    acked: Vec<Settlement<'a>>,
+    nacked: Vec<Settlement<'a>>,
     /// True if an ack of the item has an unknown outcome.
     maybe_acked: bool,
     is_dead: bool,
@@ -40,8 +40,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     for got in deliveries::all(history, room) {
         items.entry((got.queue, got.received.delivery.item)).or_default().deliveries.push(got);
     }
-    for settling in deliveries::settlings(history, room) {
-        items.entry((settling.queue, settling.delivery.item)).or_default().settle(settling);
+    for settlement in deliveries::settlements(history, room) {
+        items.entry((settlement.queue, settlement.delivery.item)).or_default().settle(settlement);
     }
     for letter in &history.endings[room].dead_letters {
         items.entry((letter.of, letter.item)).or_default().is_dead = true;
@@ -104,11 +104,11 @@ fn lost_repetitions(
 }
 
 impl<'a> Item<'a> {
-    fn settle(&mut self, settling: Settling<'a>) {
-        match (settling.kind, settling.result) {
+    fn settle(&mut self, settlement: Settlement<'a>) {
+        match (settlement.kind, settlement.result) {
             (Kind::Ack, None) => self.maybe_acked = true,
-            (Kind::Ack, Some(AckResult::Acked | AckResult::AlreadyAcked)) => self.acked.push(settling),
-            (Kind::Nack { .. } | Kind::Reject, Some(AckResult::Acked)) => self.given_back.push(settling),
+            (Kind::Ack, Some(AckResult::Acked | AckResult::AlreadyAcked)) => self.acked.push(settlement),
+            (Kind::Nack { .. } | Kind::Reject, Some(AckResult::Acked)) => self.nacked.push(settlement),
             _ => {}
         }
     }
@@ -127,11 +127,11 @@ impl<'a> Item<'a> {
             found.push(format!("{by_us} acknowledgements were the one that counted"));
         }
         for ack in self.acked.iter().map(|ack| ack.operation) {
-            let after = |got: &Got<'_>| Some(got.asked) > ack.answered || got.revision >= ack.revision();
+            let after = |got: &ObservedDelivery<'_>| Some(got.asked) > ack.answered || got.revision >= ack.revision();
             let later = self.deliveries.iter().filter(|got| after(got));
             found.extend(later.map(|got| format!("{} although {}", got.told(), told(ack))));
             let after = |back: &Operation| Some(back.invoked) > ack.answered || back.revision() >= ack.revision();
-            let later = self.given_back.iter().filter(|back| after(back.operation));
+            let later = self.nacked.iter().filter(|back| after(back.operation));
             found.extend(later.map(|back| format!("{} although {}", told(back.operation), told(ack))));
         }
         found
@@ -157,15 +157,15 @@ impl<'a> Item<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, send_of, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, send_of, unknown, value};
     use super::*;
-    use crate::history::{Death, ItemOptions};
+    use crate::history::{DeadLetterReason, ItemOptions};
 
-    fn sent() -> Story {
-        Story::begin().send(1, 1, 1, 1)
+    fn sent() -> HistoryBuilder {
+        HistoryBuilder::begin().send(1, 1, 1, 1)
     }
 
-    fn delivered() -> Story {
+    fn delivered() -> HistoryBuilder {
         sent().receive(value(1, 1), delivery(1, 1), 1, 2)
     }
 
@@ -199,13 +199,13 @@ mod tests {
 
     #[test]
     fn delivery_that_differs_from_the_send_is_a_violation() {
-        let acked = |story: Story| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0).end();
+        let acked = |story: HistoryBuilder| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0).end();
         let other = sent().receive(value(2, 2), delivery(1, 1), 1, 2);
         assert_eq!(check(&acked(other), 0).len(), 1);
         let elsewhere = sent().receive(value(1, 1), delivery(1, 1), 7, 8);
         let acked_later = elsewhere.ack(delivery(1, 1), AckResult::Acked, 9).left(0).end();
         assert_eq!(check(&acked_later, 0).len(), 1);
-        let numbered_twice = Story::begin().send(1, 1, 1, 1).send(1, 2, 1, 2);
+        let numbered_twice = HistoryBuilder::begin().send(1, 1, 1, 1).send(1, 2, 1, 2);
         assert!(!check(&numbered_twice.left(1).end(), 0).is_empty());
     }
 
@@ -213,7 +213,7 @@ mod tests {
     fn stream_deliveries_are_checked_like_received_ones() {
         let handed = |revision| sent().handed(7, value(1, 1), delivery(1, 1), 1, revision);
         assert_eq!(check(&handed(Some(2)).left(0).end(), 0).len(), 1, "gone without an acknowledgement");
-        let acked = |story: Story| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0);
+        let acked = |story: HistoryBuilder| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0);
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
@@ -224,29 +224,31 @@ mod tests {
 
     #[test]
     fn dead_lettered_item_does_not_count_as_lost() {
-        let dead = |story: Story| story.dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 3).left(0);
+        let dead = |story: HistoryBuilder| {
+            story.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).left(0)
+        };
         assert_eq!(check(&dead(delivered()).end(), 0), Vec::<String>::new());
         assert_eq!(check(&dead(sent()).end(), 0), Vec::<String>::new(), "nobody heard of its deliveries");
     }
 
     #[test]
     fn successful_nack_after_an_ack_is_a_violation() {
-        let given_back = || delivered().nack(delivery(1, 1), None, AckResult::Acked, 3);
-        let again = given_back().receive(value(1, 1), delivery(1, 2), 1, 4).ack(delivery(1, 2), AckResult::Acked, 5);
+        let nacked = || delivered().nack(delivery(1, 1), None, AckResult::Acked, 3);
+        let again = nacked().receive(value(1, 1), delivery(1, 2), 1, 4).ack(delivery(1, 2), AckResult::Acked, 5);
         assert_eq!(check(&again.left(0).end(), 0), Vec::<String>::new());
         let both = delivered().ack(delivery(1, 1), AckResult::Acked, 3).nack(delivery(1, 1), None, AckResult::Acked, 4);
         assert_eq!(check(&both.left(0).end(), 0).len(), 1);
         let known = delivered().ack(delivery(1, 1), AckResult::Acked, 3);
         let known = known.nack(delivery(1, 1), None, AckResult::AlreadyAcked, 4);
         assert_eq!(check(&known.left(0).end(), 0), Vec::<String>::new());
-        assert_eq!(check(&given_back().left(0).end(), 0).len(), 1, "given back is not acknowledged");
+        assert_eq!(check(&nacked().left(0).end(), 0).len(), 1, "given back is not acknowledged");
     }
 
     #[test]
     fn deduplicated_send_without_an_original_item_is_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let doubtful =
-            || Story::begin().then(send_of(named, value(1, 1)), unknown()).duplicate(named, value(1, 1), 1, 2);
+            || HistoryBuilder::begin().then(send_of(named, value(1, 1)), unknown()).duplicate(named, value(1, 1), 1, 2);
         let there = doubtful().receive(value(1, 1), delivery(1, 1), 1, 3).ack(delivery(1, 1), AckResult::Acked, 4);
         assert_eq!(check(&there.left(0).end(), 0), Vec::<String>::new());
         assert_eq!(check(&doubtful().left(0).end(), 0).len(), 1);

@@ -109,20 +109,21 @@ fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, push, unknown, value};
+    use super::super::story::{HistoryBuilder, delivery, done, push, unknown, value};
     use super::*;
-    use crate::history::{Death, ItemOptions, Outcome};
+    use crate::history::{DeadLetterReason, ItemOptions, Outcome};
 
     #[test]
     fn document_read_must_contain_exactly_the_pushes_up_to_its_revision() {
-        let story = || Story::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
+        let story =
+            || HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
         assert!(check(&story().describe("[w1-1][w2-1]", 3).end(), 0).is_empty());
         assert!(check(&story().describe("[w1-2][w1-1][w2-1]", 3).end(), 0).is_empty());
         assert_eq!(check(&story().describe("[w1-1]", 3).end(), 0).len(), 1, "one is missing");
         assert_eq!(check(&story().describe("[w1-1][w2-1]", 2).end(), 0).len(), 1, "one is there too early");
     }
 
-    fn size(story: Story, size: u64) -> Vec<String> {
+    fn size(story: HistoryBuilder, size: u64) -> Vec<String> {
         let counted = Outcome::Ok { revision: 99, answer: Answer::Counted { size } };
         check(&story.then(Call::GetQueue { queue: 0 }, counted).end(), 0)
     }
@@ -130,7 +131,8 @@ mod tests {
     #[test]
     fn queue_size_outside_the_possible_range_is_a_violation() {
         let story = || {
-            let sent = Story::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
+            let sent =
+                HistoryBuilder::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
             sent.ack(delivery(1, 1), AckResult::Acked, 4)
         };
         assert!(size(story(), 1).is_empty());
@@ -144,10 +146,12 @@ mod tests {
     #[test]
     fn queue_size_excludes_duplicates_and_dead_letters() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let sent = || Story::begin().send_with(named, 1, 1, 1, 1).duplicate(named, value(1, 1), 1, 1).send(1, 2, 2, 2);
+        let sent = || {
+            HistoryBuilder::begin().send_with(named, 1, 1, 1, 1).duplicate(named, value(1, 1), 1, 1).send(1, 2, 2, 2)
+        };
         assert!(size(sent(), 2).is_empty());
         assert_eq!(size(sent(), 3).len(), 1);
-        let dead = || sent().dead(value(1, 1), delivery(1, 2), Death::TooManyAttempts, 9);
+        let dead = || sent().dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9);
         assert!(size(dead(), 2).is_empty());
         assert!(size(dead(), 1).is_empty());
         assert_eq!(size(dead(), 0).len(), 1);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Errand, ErrandCall, ErrandTold, History};
+use crate::history::{History, RareCall, RareOperation, RareOutcome};
 use crate::wgl::{self, Model, Order, Timed};
 
 /// Model of a room: its label, or `None` if the room does not exist.
@@ -11,24 +11,24 @@ use crate::wgl::{self, Model, Order, Timed};
 struct Room(Option<u32>);
 
 impl Model for Room {
-    type Operation = (ErrandCall, ErrandTold);
+    type Operation = (RareCall, RareOutcome);
 
     fn step(&self, (call, told): &Self::Operation) -> Option<Room> {
         let Room(label) = *self;
         // The next state and the expected reply.
         let (after, truth) = match (*call, label) {
-            (ErrandCall::CreateRoom { label, .. }, None) => (Some(label), ErrandTold::Done),
-            (ErrandCall::CreateRoom { .. }, Some(_)) => (label, ErrandTold::Present),
-            (ErrandCall::GetRoom { .. }, Some(present)) => (label, ErrandTold::Label(present)),
-            (ErrandCall::DeleteRoom { .. }, Some(_)) => (None, ErrandTold::Done),
-            (ErrandCall::UpdateRoom { expected: Some(expected), .. }, Some(present)) if expected != present => {
-                (label, ErrandTold::Mismatch)
+            (RareCall::CreateRoom { label, .. }, None) => (Some(label), RareOutcome::Done),
+            (RareCall::CreateRoom { .. }, Some(_)) => (label, RareOutcome::Present),
+            (RareCall::GetRoom { .. }, Some(present)) => (label, RareOutcome::Label(present)),
+            (RareCall::DeleteRoom { .. }, Some(_)) => (None, RareOutcome::Done),
+            (RareCall::UpdateRoom { expected: Some(expected), .. }, Some(present)) if expected != present => {
+                (label, RareOutcome::Mismatch)
             }
-            (ErrandCall::UpdateRoom { label, .. }, Some(_)) => (Some(label), ErrandTold::Done),
-            (_, None) => (None, ErrandTold::Absent),
+            (RareCall::UpdateRoom { label, .. }, Some(_)) => (Some(label), RareOutcome::Done),
+            (_, None) => (None, RareOutcome::Absent),
             (_, Some(_)) => return None,
         };
-        (matches!(told, ErrandTold::Unknown(_)) || *told == truth).then_some(Room(after))
+        (matches!(told, RareOutcome::Unknown(_)) || *told == truth).then_some(Room(after))
     }
 }
 
@@ -38,7 +38,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     if room != 0 {
         return Vec::new();
     }
-    let mut rooms: BTreeMap<u16, Vec<Timed<(ErrandCall, ErrandTold)>>> = BTreeMap::new();
+    let mut rooms: BTreeMap<u16, Vec<Timed<(RareCall, RareOutcome)>>> = BTreeMap::new();
     for errand in &history.errands {
         let Some(room) = room_of(errand) else { continue };
         let timed =
@@ -60,15 +60,15 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Returns the room that the operation reads or changes. `None` if it was rejected regardless of the room's state.
-fn room_of(errand: &Errand) -> Option<u16> {
-    if matches!(errand.told, ErrandTold::Refused(_)) {
+fn room_of(errand: &RareOperation) -> Option<u16> {
+    if matches!(errand.told, RareOutcome::Refused(_)) {
         return None;
     }
     match errand.call {
-        ErrandCall::CreateRoom { room, .. }
-        | ErrandCall::GetRoom { room }
-        | ErrandCall::UpdateRoom { room, .. }
-        | ErrandCall::DeleteRoom { room } => Some(room),
+        RareCall::CreateRoom { room, .. }
+        | RareCall::GetRoom { room }
+        | RareCall::UpdateRoom { room, .. }
+        | RareCall::DeleteRoom { room } => Some(room),
         _ => None,
     }
 }
@@ -77,46 +77,46 @@ fn room_of(errand: &Errand) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn told(story: &[(ErrandCall, ErrandTold)]) -> Vec<String> {
+    fn told(story: &[(RareCall, RareOutcome)]) -> Vec<String> {
         let mut history = History::new(0, vec!["room".to_owned()]);
         for (at, (call, told)) in story.iter().enumerate() {
             let invoked = at as u64 * 10;
-            let answered = (!matches!(told, ErrandTold::Unknown(_))).then_some(invoked + 5);
-            history.errands.push(Errand { actor: 0, invoked, answered, call: *call, told: told.clone() });
+            let answered = (!matches!(told, RareOutcome::Unknown(_))).then_some(invoked + 5);
+            history.errands.push(RareOperation { actor: 0, invoked, answered, call: *call, told: told.clone() });
         }
         check(&history, 0)
     }
 
-    const GET: ErrandCall = ErrandCall::GetRoom { room: 1 };
-    const DELETE: ErrandCall = ErrandCall::DeleteRoom { room: 1 };
+    const GET: RareCall = RareCall::GetRoom { room: 1 };
+    const DELETE: RareCall = RareCall::DeleteRoom { room: 1 };
 
-    fn create(label: u32) -> ErrandCall {
-        ErrandCall::CreateRoom { room: 1, label }
+    fn create(label: u32) -> RareCall {
+        RareCall::CreateRoom { room: 1, label }
     }
 
-    fn update(label: u32, expected: u32) -> ErrandCall {
-        ErrandCall::UpdateRoom { room: 1, label, expected: Some(expected) }
+    fn update(label: u32, expected: u32) -> RareCall {
+        RareCall::UpdateRoom { room: 1, label, expected: Some(expected) }
     }
 
     #[test]
     fn reading_a_deleted_room_successfully_is_a_violation() {
-        let story = [(create(1), ErrandTold::Done), (GET, ErrandTold::Label(1)), (DELETE, ErrandTold::Done)];
-        assert!(told(&[&story[..], &[(GET, ErrandTold::Absent)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(GET, ErrandTold::Label(1))]].concat()).len(), 1);
+        let story = [(create(1), RareOutcome::Done), (GET, RareOutcome::Label(1)), (DELETE, RareOutcome::Done)];
+        assert!(told(&[&story[..], &[(GET, RareOutcome::Absent)]].concat()).is_empty());
+        assert_eq!(told(&[&story[..], &[(GET, RareOutcome::Label(1))]].concat()).len(), 1);
     }
 
     #[test]
     fn only_one_of_two_updates_with_the_same_etag_may_succeed() {
-        let story = [(create(1), ErrandTold::Done), (update(2, 1), ErrandTold::Done)];
-        assert!(told(&[&story[..], &[(update(3, 1), ErrandTold::Mismatch)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(update(3, 1), ErrandTold::Done)]].concat()).len(), 1);
+        let story = [(create(1), RareOutcome::Done), (update(2, 1), RareOutcome::Done)];
+        assert!(told(&[&story[..], &[(update(3, 1), RareOutcome::Mismatch)]].concat()).is_empty());
+        assert_eq!(told(&[&story[..], &[(update(3, 1), RareOutcome::Done)]].concat()).len(), 1);
     }
 
     #[test]
     fn delete_with_unknown_outcome_may_take_effect_late() {
-        let unknown = || ErrandTold::Unknown("no answer in time".to_owned());
-        let story = [(create(1), ErrandTold::Done), (DELETE, unknown())];
-        assert!(told(&[&story[..], &[(GET, ErrandTold::Label(1)), (GET, ErrandTold::Absent)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(GET, ErrandTold::Absent), (GET, ErrandTold::Label(1))]].concat()).len(), 1);
+        let unknown = || RareOutcome::Unknown("no answer in time".to_owned());
+        let story = [(create(1), RareOutcome::Done), (DELETE, unknown())];
+        assert!(told(&[&story[..], &[(GET, RareOutcome::Label(1)), (GET, RareOutcome::Absent)]].concat()).is_empty());
+        assert_eq!(told(&[&story[..], &[(GET, RareOutcome::Absent), (GET, RareOutcome::Label(1))]].concat()).len(), 1);
     }
 }

@@ -38,14 +38,14 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{Story, delivery, done, nack, post, unknown};
+    use super::super::story::{HistoryBuilder, delivery, done, nack, post, unknown};
     use super::*;
     use crate::history::{AckResult, Answer, Outcome};
 
     #[test]
     fn pipelined_session_writes_applied_out_of_order_are_a_violation() {
         let burst = |first, second| {
-            Story::begin()
+            HistoryBuilder::begin()
                 .during(1, 9, Some(1), post(1, 1), done(first))
                 .during(2, 9, Some(1), post(1, 2), done(second))
                 .during(3, 9, Some(2), post(2, 1), done(5))
@@ -54,12 +54,13 @@ mod tests {
         assert_eq!(check(&burst(7, 6).end(), 0).len(), 1);
         let settled = |revision| {
             let results = Outcome::Ok { revision, answer: Answer::Acked { results: vec![AckResult::Acked] } };
-            let nack = Story::begin().then_in(1, post(1, 1), done(6)).then_in(1, nack(delivery(1, 1), None), results);
+            let nack =
+                HistoryBuilder::begin().then_in(1, post(1, 1), done(6)).then_in(1, nack(delivery(1, 1), None), results);
             nack.end()
         };
         assert!(check(&settled(7), 0).is_empty());
         assert_eq!(check(&settled(6), 0).len(), 1);
-        let unanswered = Story::begin().then_in(1, post(1, 1), unknown()).then_in(1, post(1, 2), done(3));
+        let unanswered = HistoryBuilder::begin().then_in(1, post(1, 1), unknown()).then_in(1, post(1, 2), done(3));
         assert!(check(&unanswered.end(), 0).is_empty());
     }
 }

@@ -2,11 +2,12 @@
 //! times.
 
 use crate::history::{
-    AckResult, Answer, Call, Consumption, DeadLetter, Death, Delivery, DocumentCopy, Ending, Failure, Handed, Heard,
-    History, ItemOptions, Operation, Outcome, QueueRules, Received, Transcript, Value, Values,
+    AckResult, Answer, Call, Consumption, DeadLetter, DeadLetterReason, Delivery, DocumentCopy, Ending, Failure,
+    History, ItemOptions, LoggedMessage, Operation, Outcome, QueueRules, Received, StreamDelivery, Transcript, Value,
+    Values,
 };
 
-pub struct Story {
+pub struct HistoryBuilder {
     history: History,
     clock: u64,
 }
@@ -56,27 +57,34 @@ pub fn extend(delivery: Delivery, lease_ms: u64) -> Call {
 /// In test histories, items are dead-lettered after two deliveries.
 pub const MAX_ATTEMPTS: u32 = 2;
 
-impl Story {
-    pub fn begin() -> Story {
+impl HistoryBuilder {
+    pub fn begin() -> HistoryBuilder {
         let mut history = History::new(0, vec!["room".to_owned()]);
         history.queues.push(QueueRules { name: "jobs".to_owned(), max_attempts: MAX_ATTEMPTS });
         history.endings.push(Ending::default());
-        Story { history, clock: 0 }
+        HistoryBuilder { history, clock: 0 }
     }
 
     /// Appends an operation that starts after all earlier ones have ended.
-    pub fn then(self, call: Call, outcome: Outcome) -> Story {
+    pub fn then(self, call: Call, outcome: Outcome) -> HistoryBuilder {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, None, call, outcome)
     }
 
     /// Like `then`, but within a session.
-    pub fn then_in(self, session: u32, call: Call, outcome: Outcome) -> Story {
+    pub fn then_in(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, Some(session), call, outcome)
     }
 
-    pub fn during(mut self, invoked: u64, answered: u64, session: Option<u32>, call: Call, outcome: Outcome) -> Story {
+    pub fn during(
+        mut self,
+        invoked: u64,
+        answered: u64,
+        session: Option<u32>,
+        call: Call,
+        outcome: Outcome,
+    ) -> HistoryBuilder {
         self.clock = self.clock.max(answered);
         let answered = (!matches!(outcome, Outcome::Unknown { .. })).then_some(answered);
         let operation = Operation { actor: 0, session, room: 0, invoked, answered, call, outcome };
@@ -86,11 +94,11 @@ impl Story {
     }
 
     /// Appends an acknowledged send of one item.
-    pub fn send(self, writer: u32, serial: u32, item: u64, revision: u64) -> Story {
+    pub fn send(self, writer: u32, serial: u32, item: u64, revision: u64) -> HistoryBuilder {
         self.send_with(ItemOptions::default(), writer, serial, item, revision)
     }
 
-    pub fn send_with(self, options: ItemOptions, writer: u32, serial: u32, item: u64, revision: u64) -> Story {
+    pub fn send_with(self, options: ItemOptions, writer: u32, serial: u32, item: u64, revision: u64) -> HistoryBuilder {
         self.send_answered(
             options,
             value(writer, serial),
@@ -100,41 +108,48 @@ impl Story {
     }
 
     /// Appends a send of one item that is reported as a duplicate.
-    pub fn duplicate(self, options: ItemOptions, value: Value, item: u64, revision: u64) -> Story {
+    pub fn duplicate(self, options: ItemOptions, value: Value, item: u64, revision: u64) -> HistoryBuilder {
         self.send_answered(options, value, Answer::Sent { first_item: item, duplicates: vec![0] }, revision)
     }
 
-    fn send_answered(self, options: ItemOptions, value: Value, answer: Answer, revision: u64) -> Story {
+    fn send_answered(self, options: ItemOptions, value: Value, answer: Answer, revision: u64) -> HistoryBuilder {
         self.then(send_of(options, value), Outcome::Ok { revision, answer })
     }
 
     /// Appends a receive of one item that was sent at revision `sent`.
-    pub fn receive(self, of: Value, delivery: Delivery, sent: u64, revision: u64) -> Story {
+    pub fn receive(self, of: Value, delivery: Delivery, sent: u64, revision: u64) -> HistoryBuilder {
         let deliveries = vec![Received { delivery, value: Some(of), sent_revision: sent }];
         let outcome = Outcome::Ok { revision, answer: Answer::Received { deliveries } };
         self.then(Call::Receive { queue: 0, lease_ms: 5_000 }, outcome)
     }
 
-    pub fn ack(self, delivery: Delivery, result: AckResult, revision: u64) -> Story {
+    pub fn ack(self, delivery: Delivery, result: AckResult, revision: u64) -> HistoryBuilder {
         let outcome = Outcome::Ok { revision, answer: Answer::Acked { results: vec![result] } };
         self.then(Call::Ack { queue: 0, deliveries: vec![delivery] }, outcome)
     }
 
-    pub fn nack(self, delivery: Delivery, delay_ms: Option<u64>, result: AckResult, revision: u64) -> Story {
+    pub fn nack(self, delivery: Delivery, delay_ms: Option<u64>, result: AckResult, revision: u64) -> HistoryBuilder {
         self.then(nack(delivery, delay_ms), Outcome::Ok { revision, answer: Answer::Acked { results: vec![result] } })
     }
 
-    pub fn reject(self, delivery: Delivery, revision: u64) -> Story {
+    pub fn reject(self, delivery: Delivery, revision: u64) -> HistoryBuilder {
         let outcome = Outcome::Ok { revision, answer: Answer::Acked { results: vec![AckResult::Acked] } };
         self.then(Call::Nack { queue: 0, deliveries: vec![delivery], delay_ms: None, reject: true }, outcome)
     }
 
-    pub fn extend(self, delivery: Delivery, lease_ms: u64, result: AckResult, revision: u64) -> Story {
+    pub fn extend(self, delivery: Delivery, lease_ms: u64, result: AckResult, revision: u64) -> HistoryBuilder {
         self.then(extend(delivery, lease_ms), Outcome::Ok { revision, answer: Answer::Acked { results: vec![result] } })
     }
 
     /// Appends one delivery through a newly opened stream of `consumer`.
-    pub fn handed(self, consumer: u32, of: Value, delivery: Delivery, sent: u64, revision: Option<u64>) -> Story {
+    pub fn handed(
+        self,
+        consumer: u32,
+        of: Value,
+        delivery: Delivery,
+        sent: u64,
+        revision: Option<u64>,
+    ) -> HistoryBuilder {
         let asked = self.clock + 1_000;
         self.handed_since(asked, consumer, of, delivery, sent, revision)
     }
@@ -148,63 +163,63 @@ impl Story {
         delivery: Delivery,
         sent: u64,
         revision: Option<u64>,
-    ) -> Story {
+    ) -> HistoryBuilder {
         self.clock += 2_000;
         let received = Received { delivery, value: Some(of), sent_revision: sent };
-        let handed = vec![Handed { asked, at: self.clock, revision, received }];
+        let handed = vec![StreamDelivery { asked, at: self.clock, revision, received }];
         let (room, queue, lease_ms, streams) = (0, 0, 5_000, vec![asked]);
         self.history.consumptions.push(Consumption { consumer, room, queue, lease_ms, streams, handed });
         self
     }
 
     /// Adds a dead letter to the room's final state.
-    pub fn dead(self, of: Value, delivery: Delivery, reason: Death, revision: u64) -> Story {
+    pub fn dead(self, of: Value, delivery: Delivery, reason: DeadLetterReason, revision: u64) -> HistoryBuilder {
         let Delivery { item, attempt: attempts } = delivery;
-        let last = if reason == Death::Rejected { Failure::Rejected } else { Failure::LeaseEnded };
+        let last = if reason == DeadLetterReason::Rejected { Failure::Rejected } else { Failure::LeaseEnded };
         let kinds = |attempt| if attempt == attempts { last } else { Failure::LeaseEnded };
         let failures = (1..=attempts).map(|attempt| (attempt, kinds(attempt))).collect();
         let (of, value, queue) = (0, Some(of), "jobs".to_owned());
         self.dead_letter(DeadLetter { of, queue, item, value, reason, attempts, failures, revision })
     }
 
-    pub fn dead_letter(mut self, letter: DeadLetter) -> Story {
+    pub fn dead_letter(mut self, letter: DeadLetter) -> HistoryBuilder {
         self.history.endings[0].dead_letters.push(letter);
         self
     }
 
-    pub fn ack_unknown(self, delivery: Delivery) -> Story {
+    pub fn ack_unknown(self, delivery: Delivery) -> HistoryBuilder {
         self.then(Call::Ack { queue: 0, deliveries: vec![delivery] }, unknown())
     }
 
     /// Advances the clock.
-    pub fn wait_ms(mut self, ms: u64) -> Story {
+    pub fn wait_ms(mut self, ms: u64) -> HistoryBuilder {
         self.clock += ms * 1_000;
         self
     }
 
-    pub fn describe(self, text: &str, revision: u64) -> Story {
+    pub fn describe(self, text: &str, revision: u64) -> HistoryBuilder {
         let answer = Answer::Holds { values: Values::of_text(text) };
         self.then(Call::DescribeDocument { document: 0 }, Outcome::Ok { revision, answer })
     }
 
-    pub fn log(mut self, log: &[(u64, Value)]) -> Story {
+    pub fn log(mut self, log: &[(u64, Value)]) -> HistoryBuilder {
         self.history.endings[0].log = heard(log);
         self
     }
 
-    pub fn left(mut self, left: u64) -> Story {
+    pub fn left(mut self, left: u64) -> HistoryBuilder {
         self.history.endings[0].left_in_queues = vec![left];
         self
     }
 
-    pub fn copy(mut self, text: &str) -> Story {
+    pub fn copy(mut self, text: &str) -> HistoryBuilder {
         let copies = &mut self.history.endings[0].copies;
         let reader = format!("reader {}", copies.len());
         copies.push(DocumentCopy { document: 0, reader, text: text.to_owned(), clocks: Some(vec![(1, 5)]) });
         self
     }
 
-    pub fn follower(mut self, told: &[(u64, Value)], complete_to: u64) -> Story {
+    pub fn follower(mut self, told: &[(u64, Value)], complete_to: u64) -> HistoryBuilder {
         let (follower, room, resumes) = (self.history.transcripts.len() as u32, 0, 0);
         let transcript = Transcript { follower, room, heard: heard(told), complete_to, resumes, breaks: Vec::new() };
         self.history.transcripts.push(transcript);
@@ -216,6 +231,6 @@ impl Story {
     }
 }
 
-fn heard(log: &[(u64, Value)]) -> Vec<Heard> {
-    log.iter().map(|(revision, value)| Heard { revision: *revision, value: Some(*value) }).collect()
+fn heard(log: &[(u64, Value)]) -> Vec<LoggedMessage> {
+    log.iter().map(|(revision, value)| LoggedMessage { revision: *revision, value: Some(*value) }).collect()
 }

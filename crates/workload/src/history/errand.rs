@@ -7,18 +7,18 @@
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Errand {
+pub struct RareOperation {
     pub actor: u32,
     pub invoked: u64,
     /// Time of the reply; `None` if there was none.
     pub answered: Option<u64>,
-    pub call: ErrandCall,
-    pub told: ErrandTold,
+    pub call: RareCall,
+    pub told: RareOutcome,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ErrandCall {
+pub enum RareCall {
     /// Creates a room with a label in its metadata. Each label is written only once.
     CreateRoom {
         room: u16,
@@ -51,7 +51,7 @@ pub enum ErrandCall {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ErrandTold {
+pub enum RareOutcome {
     Done,
     /// The room exists and has this label.
     Label(u32),
@@ -65,7 +65,7 @@ pub enum ErrandTold {
     Unknown(String),
 }
 
-impl ErrandCall {
+impl RareCall {
     /// Names of all kinds of call, as used in summaries.
     pub const KINDS: [&str; 15] = [
         "create room",
@@ -87,21 +87,21 @@ impl ErrandCall {
 
     pub fn kind(&self) -> &'static str {
         match self {
-            ErrandCall::CreateRoom { .. } => "create room",
-            ErrandCall::GetRoom { .. } => "get another room",
-            ErrandCall::UpdateRoom { .. } => "update room",
-            ErrandCall::DeleteRoom { .. } => "delete room",
-            ErrandCall::ListRooms => "list rooms",
-            ErrandCall::RenameDocument => "rename document",
-            ErrandCall::DeleteDocument => "delete document",
-            ErrandCall::SendAwareness => "send awareness",
-            ErrandCall::AttachParticipant => "attach participant",
-            ErrandCall::DetachParticipant => "detach participant",
-            ErrandCall::ListParticipants => "list participants",
-            ErrandCall::SendEphemeral => "send ephemeral",
-            ErrandCall::ReceiveEphemeral => "receive ephemeral",
-            ErrandCall::WatchParticipants => "watch participants",
-            ErrandCall::WatchRoom => "watch room",
+            RareCall::CreateRoom { .. } => "create room",
+            RareCall::GetRoom { .. } => "get another room",
+            RareCall::UpdateRoom { .. } => "update room",
+            RareCall::DeleteRoom { .. } => "delete room",
+            RareCall::ListRooms => "list rooms",
+            RareCall::RenameDocument => "rename document",
+            RareCall::DeleteDocument => "delete document",
+            RareCall::SendAwareness => "send awareness",
+            RareCall::AttachParticipant => "attach participant",
+            RareCall::DetachParticipant => "detach participant",
+            RareCall::ListParticipants => "list participants",
+            RareCall::SendEphemeral => "send ephemeral",
+            RareCall::ReceiveEphemeral => "receive ephemeral",
+            RareCall::WatchParticipants => "watch participants",
+            RareCall::WatchRoom => "watch room",
         }
     }
 }

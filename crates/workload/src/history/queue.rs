@@ -49,11 +49,11 @@ pub struct Consumption {
     #[serde(default)]
     pub streams: Vec<u64>,
     /// The deliveries, in the order they arrived.
-    pub handed: Vec<Handed>,
+    pub handed: Vec<StreamDelivery>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handed {
+pub struct StreamDelivery {
     /// Time at which the consumer opened the stream that carried this delivery.
     pub asked: u64,
     pub at: u64,
@@ -73,7 +73,7 @@ pub struct DeadLetter {
     pub item: u64,
     /// `None` if the body is corrupt or was not sent by the workload.
     pub value: Option<Value>,
-    pub reason: Death,
+    pub reason: DeadLetterReason,
     /// Number of times that the item was delivered.
     pub attempts: u32,
     /// The item's retained failed deliveries, oldest first.
@@ -84,7 +84,7 @@ pub struct DeadLetter {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Death {
+pub enum DeadLetterReason {
     TooManyAttempts,
     Rejected,
     Unspecified,

@@ -9,7 +9,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::batch::Sizes;
 use super::recorder::Recorder;
-use super::reply::{Told, outcome_of};
+use super::reply::{CallResult, outcome_of};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, Outcome};
 
@@ -84,20 +84,21 @@ impl Actor {
         call: Call,
         send: impl FnOnce() -> R,
         answer: impl FnOnce(&T) -> (u64, Answer),
-    ) -> Told<T>
+    ) -> CallResult<T>
     where
         R: Future<Output = Result<T, ClientError>>,
     {
         let open = self.recorder.invoke(self.number, session, self.room, call);
         let (outcome, told) = match tokio::time::timeout(ANSWER_WITHIN, send()).await {
-            Err(_late) => (Outcome::Unknown { why: "no answer in time".to_owned() }, Told::Unknown),
+            Err(_late) => (Outcome::Unknown { why: "no answer in time".to_owned() }, CallResult::Unknown),
             Ok(Ok(response)) => {
                 let (revision, answer) = answer(&response);
-                (Outcome::Ok { revision, answer }, Told::Done(response))
+                (Outcome::Ok { revision, answer }, CallResult::Done(response))
             }
             Ok(Err(error)) => {
                 let outcome = outcome_of(&error);
-                let told = if matches!(outcome, Outcome::Refused { .. }) { Told::Refused } else { Told::Unknown };
+                let told =
+                    if matches!(outcome, Outcome::Refused { .. }) { CallResult::Refused } else { CallResult::Unknown };
                 (outcome, told)
             }
         };

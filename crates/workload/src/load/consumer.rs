@@ -1,5 +1,5 @@
 //! Consumers that use receive calls. They ack most deliveries at once, some too late, and some never, so that leases
-//! expire. For the queue with item options, `Fates` chooses the action for each delivery.
+//! expire. For the queue with item options, `DeliveryActions` chooses the action for each delivery.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use conclave_proto::v1::{
 use tokio::time::Instant;
 
 use super::actor::{Actor, Attached};
-use super::fate::Fates;
+use super::delivery_actions::DeliveryActions;
 use super::queue_name;
-use super::queues::{PLAIN, RICH};
-use super::reply::Told;
+use super::queues::{DEFAULT_QUEUE, OPTIONS_QUEUE};
+use super::reply::CallResult;
 use crate::history::{AckResult, Answer, Call, Delivery, Received, Value};
 
 /// Upper bound for the number of items per receive.
@@ -35,7 +35,7 @@ pub async fn consume(mut actor: Actor) {
     let mut late: VecDeque<(Instant, Delivery)> = VecDeque::new();
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {
-            let Told::Done(received) = receive(&actor, &attached, PLAIN).await else { break };
+            let CallResult::Done(received) = receive(&actor, &attached, DEFAULT_QUEUE).await else { break };
             let mut deliveries = Vec::new();
             for delivery in received.deliveries.iter().map(delivery) {
                 match actor.dice.roll(100) {
@@ -44,9 +44,10 @@ pub async fn consume(mut actor: Actor) {
                     _ => deliveries.push(delivery),
                 }
             }
-            let mut lost = !deliveries.is_empty() && !ack(&actor, Some(&attached), PLAIN, deliveries).await.is_known();
+            let mut lost =
+                !deliveries.is_empty() && !ack(&actor, Some(&attached), DEFAULT_QUEUE, deliveries).await.is_known();
             if let Some((_, delivery)) = late.pop_front_if(|(due, _)| *due <= Instant::now()) {
-                lost |= !ack(&actor, Some(&attached), PLAIN, vec![delivery]).await.is_known();
+                lost |= !ack(&actor, Some(&attached), DEFAULT_QUEUE, vec![delivery]).await.is_known();
             }
             if lost || actor.dice.roll(100) < LEAVING {
                 break;
@@ -58,14 +59,14 @@ pub async fn consume(mut actor: Actor) {
 
 /// Consumes from the queue whose items have options.
 pub async fn consume_rich(mut actor: Actor) {
-    let mut fates = Fates::default();
+    let mut actions = DeliveryActions::default();
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {
-            let Told::Done(received) = receive(&actor, &attached, RICH).await else { break };
+            let CallResult::Done(received) = receive(&actor, &attached, OPTIONS_QUEUE).await else { break };
             for delivered in &received.deliveries {
-                fates.decide(&mut actor, delivery(delivered));
+                actions.decide(&mut actor, delivery(delivered));
             }
-            if !fates.settle(&mut actor, Some(&attached)).await || actor.dice.roll(100) < LEAVING {
+            if !actions.settle(&mut actor, Some(&attached)).await || actor.dice.roll(100) < LEAVING {
                 break;
             }
         }
@@ -73,7 +74,7 @@ pub async fn consume_rich(mut actor: Actor) {
     }
 }
 
-async fn receive(actor: &Actor, attached: &Attached, queue: u16) -> Told<ReceiveItemsResponse> {
+async fn receive(actor: &Actor, attached: &Attached, queue: u16) -> CallResult<ReceiveItemsResponse> {
     let request = receive_request(&actor.name, queue, 1 + RECEIVE_ITEMS as u32 / 2, WAIT, LEASE);
     let call = Call::Receive { queue, lease_ms: LEASE.as_millis() as u64 };
     actor.ask(Some(attached.number), call, || attached.session.receive_items(request), received).await
@@ -116,7 +117,7 @@ pub async fn ack(
     attached: Option<&Attached>,
     queue: u16,
     deliveries: Vec<Delivery>,
-) -> Told<AckDeliveriesResponse> {
+) -> CallResult<AckDeliveriesResponse> {
     let mut request = AckDeliveriesRequest {
         parent: queue_name(&actor.name, queue),
         deliveries: ids(&deliveries),

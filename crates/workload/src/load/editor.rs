@@ -11,7 +11,7 @@ use conclave_proto::v1::{OpenDocumentRequest, PushUpdateRequest, PushUpdateRespo
 use conclave_types::YjsClient;
 
 use super::actor::{ANSWER_WITHIN, Actor, Attached};
-use super::reply::Told;
+use super::reply::CallResult;
 use super::{DOCUMENTS, document_name};
 use crate::history::{Answer, Call, Value};
 use crate::news::{Assembly, News, ROOT, news};
@@ -22,7 +22,7 @@ const CATCHING_UP: usize = 10;
 const LEAVING: usize = 2;
 
 /// One editor's state for one document.
-struct Hand {
+struct DocumentEditor {
     document: u16,
     writer: u32,
     serial: u32,
@@ -30,7 +30,7 @@ struct Hand {
 }
 
 pub async fn edit(mut actor: Actor) {
-    let mut hands: Vec<Hand> = (0..DOCUMENTS).map(|document| Hand::new(&actor, document)).collect();
+    let mut hands: Vec<DocumentEditor> = (0..DOCUMENTS).map(|document| DocumentEditor::new(&actor, document)).collect();
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {
             let document = actor.dice.roll(hands.len());
@@ -51,14 +51,14 @@ pub async fn edit(mut actor: Actor) {
     }
 }
 
-impl Hand {
-    fn new(actor: &Actor, document: u16) -> Hand {
+impl DocumentEditor {
+    fn new(actor: &Actor, document: u16) -> DocumentEditor {
         let writer = actor.recorder.next_writer();
-        Hand { document, writer, serial: 0, replica: Replica::new(YjsClient(u64::from(writer))) }
+        DocumentEditor { document, writer, serial: 0, replica: Replica::new(YjsClient(u64::from(writer))) }
     }
 
     fn begin_again(&mut self, actor: &Actor) {
-        *self = Hand::new(actor, self.document);
+        *self = DocumentEditor::new(actor, self.document);
     }
 
     /// Inserts and pushes one token. Returns false unless the push was acknowledged.
@@ -71,7 +71,7 @@ impl Hand {
         let call = Call::Push { document: self.document, value };
         let send = || attached.session.push_update(request);
         let pushed = |response: &PushUpdateResponse| (response.revision, Answer::Done);
-        matches!(actor.ask(Some(attached.number), call, send, pushed).await, Told::Done(_))
+        matches!(actor.ask(Some(attached.number), call, send, pushed).await, CallResult::Done(_))
     }
 
     /// Returns an update that inserts the token between existing tokens: at the start, at the end, or after a `]`.

@@ -21,7 +21,7 @@ use super::consumer::{ack, receive_request, received};
 use super::listeners::Copy;
 use super::queues::{QUEUES, dead_letters};
 use super::recorder::Recorder;
-use super::reply::Told;
+use super::reply::CallResult;
 use super::{DOCUMENTS, document_name, queue_name};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
@@ -109,7 +109,8 @@ async fn all_dead_letters(client: &Client, room: &str) -> Result<Vec<DeadLetter>
 async fn empty_once(actor: &Actor, queue: u16) {
     let request = receive_request(&actor.name, queue, DRAIN_ITEMS, WAIT, LEASE);
     let call = Call::Receive { queue, lease_ms: LEASE.as_millis() as u64 };
-    let Told::Done(response) = actor.ask(None, call, || actor.client.receive_items(request), received).await else {
+    let CallResult::Done(response) = actor.ask(None, call, || actor.client.receive_items(request), received).await
+    else {
         return;
     };
     let (_, Answer::Received { deliveries }) = received(&response) else { return };

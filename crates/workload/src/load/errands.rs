@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
 use super::reply::outcome_of;
-use crate::history::{ErrandCall, ErrandTold, Outcome};
+use crate::history::{Outcome, RareCall, RareOutcome};
 use crate::news::ROOT;
 
 /// Number of rooms that are repeatedly created and deleted.
@@ -58,7 +58,7 @@ pub async fn run(mut actor: Actor, base: String) {
             7 => delete(&actor, room, name).await,
             8 => {
                 let request = ListRoomsRequest::default();
-                actor.errand(ErrandCall::ListRooms, actor.client.list_rooms(request)).await;
+                actor.errand(RareCall::ListRooms, actor.client.list_rooms(request)).await;
             }
             9 => documents(&actor, &base, serial).await,
             10 => people(&actor, &base).await,
@@ -70,8 +70,8 @@ pub async fn run(mut actor: Actor, base: String) {
 async fn create(actor: &Actor, room: u16, name: String, label: u32) {
     let metadata = labelled(label);
     let request = CreateRoomRequest { name, metadata, request_id: format!("create-{label}"), ..Default::default() };
-    let call = ErrandCall::CreateRoom { room, label };
-    actor.told(call, actor.client.create_room(request), |_| ErrandTold::Done).await;
+    let call = RareCall::CreateRoom { room, label };
+    actor.told(call, actor.client.create_room(request), |_| RareOutcome::Done).await;
 }
 
 async fn get(actor: &Actor, room: u16, name: String) -> Option<Seen> {
@@ -81,26 +81,26 @@ async fn get(actor: &Actor, room: u16, name: String) -> Option<Seen> {
         Some(Seen { label: room.metadata.get(LABEL)?.parse().ok()?, etag: room.etag.clone() })
     };
     let told = |seen: Option<Seen>| match seen {
-        Some(seen) => ErrandTold::Label(seen.label),
-        None => ErrandTold::Refused("a room without a label".to_owned()),
+        Some(seen) => RareOutcome::Label(seen.label),
+        None => RareOutcome::Refused("a room without a label".to_owned()),
     };
-    let call = ErrandCall::GetRoom { room };
+    let call = RareCall::GetRoom { room };
     let answer = actor.told(call, actor.client.get_room(request), |answer| told(seen(&answer.room))).await;
     answer.and_then(|answer| seen(&answer.room))
 }
 
 async fn update(actor: &Actor, room: u16, name: String, label: u32, condition: Option<Seen>) {
-    let call = ErrandCall::UpdateRoom { room, label, expected: condition.as_ref().map(|seen| seen.label) };
+    let call = RareCall::UpdateRoom { room, label, expected: condition.as_ref().map(|seen| seen.label) };
     let etag = condition.map(|seen| seen.etag).unwrap_or_default();
     let metadata = labelled(label);
     let request =
         UpdateRoomRequest { name, metadata, etag, request_id: format!("update-{label}"), ..Default::default() };
-    actor.told(call, actor.client.update_room(request), |_| ErrandTold::Done).await;
+    actor.told(call, actor.client.update_room(request), |_| RareOutcome::Done).await;
 }
 
 async fn delete(actor: &Actor, room: u16, name: String) {
     let request = DeleteRoomRequest { name, ..Default::default() };
-    actor.told(ErrandCall::DeleteRoom { room }, actor.client.delete_room(request), |_| ErrandTold::Done).await;
+    actor.told(RareCall::DeleteRoom { room }, actor.client.delete_room(request), |_| RareOutcome::Done).await;
 }
 
 fn labelled(label: u32) -> BTreeMap<String, String> {
@@ -118,26 +118,26 @@ async fn documents(actor: &Actor, base: &str, serial: u32) {
         return;
     }
     let awareness = SendAwarenessRequest { name: name(""), payload: "here".into() };
-    actor.errand(ErrandCall::SendAwareness, actor.client.send_awareness(awareness)).await;
+    actor.errand(RareCall::SendAwareness, actor.client.send_awareness(awareness)).await;
     let rename = RenameDocumentRequest { name: name(""), new_name: name("-renamed"), ..Default::default() };
-    actor.errand(ErrandCall::RenameDocument, actor.client.rename_document(rename)).await;
+    actor.errand(RareCall::RenameDocument, actor.client.rename_document(rename)).await;
     let delete = DeleteDocumentRequest { name: name("-renamed"), ..Default::default() };
-    actor.errand(ErrandCall::DeleteDocument, actor.client.delete_document(delete)).await;
+    actor.errand(RareCall::DeleteDocument, actor.client.delete_document(delete)).await;
 }
 
 /// Attaches a participant, lists the participants, sends an ephemeral message, and detaches.
 async fn people(actor: &Actor, base: &str) {
     let parent = format!("rooms/{base}");
     let attach = AttachParticipantRequest { parent: parent.clone(), replace: true, ..Default::default() };
-    let attached = actor.errand(ErrandCall::AttachParticipant, actor.client.attach_participant(attach)).await;
+    let attached = actor.errand(RareCall::AttachParticipant, actor.client.attach_participant(attach)).await;
     let list = ListParticipantsRequest { parent: parent.clone(), ..Default::default() };
-    actor.errand(ErrandCall::ListParticipants, actor.client.list_participants(list)).await;
+    actor.errand(RareCall::ListParticipants, actor.client.list_participants(list)).await;
     let message = Some(NewMessage { r#type: "errand".into(), body: "passing by".into(), ..Default::default() });
     let say = SendEphemeralRequest { parent: parent.clone(), message, ..Default::default() };
-    actor.errand(ErrandCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
+    actor.errand(RareCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
     if let Some(participant) = attached.and_then(|attached| attached.participant) {
         let detach = DetachParticipantRequest { name: participant.name, uid: participant.uid };
-        actor.errand(ErrandCall::DetachParticipant, actor.client.detach_participant(detach)).await;
+        actor.errand(RareCall::DetachParticipant, actor.client.detach_participant(detach)).await;
     }
 }
 
@@ -145,13 +145,13 @@ async fn people(actor: &Actor, base: &str) {
 async fn listen(actor: &Actor, base: &str) {
     let name = format!("rooms/{base}");
     let receive = ReceiveEphemeralRequest { parent: name.clone(), ..Default::default() };
-    let stream = actor.errand(ErrandCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
+    let stream = actor.errand(RareCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
     hear(stream).await;
     let watch = WatchParticipantsRequest { parent: name.clone() };
-    let stream = actor.errand(ErrandCall::WatchParticipants, actor.client.watch_participants(watch)).await;
+    let stream = actor.errand(RareCall::WatchParticipants, actor.client.watch_participants(watch)).await;
     hear(stream).await;
     let watch = WatchRoomRequest { name, ..Default::default() };
-    let stream = actor.errand(ErrandCall::WatchRoom, actor.client.watch_room(watch)).await;
+    let stream = actor.errand(RareCall::WatchRoom, actor.client.watch_room(watch)).await;
     hear(stream).await;
 }
 
@@ -170,37 +170,37 @@ async fn hear<R: conclave_client::StreamRequest>(stream: Option<EventStream<R>>)
 
 impl Actor {
     /// Runs and records an operation whose response content is not checked.
-    async fn errand<T>(&self, call: ErrandCall, asked: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
-        self.told(call, asked, |_| ErrandTold::Done).await
+    async fn errand<T>(&self, call: RareCall, asked: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
+        self.told(call, asked, |_| RareOutcome::Done).await
     }
 
     /// Runs an operation and records the outcome that `says` derives from its response.
     async fn told<T>(
         &self,
-        call: ErrandCall,
+        call: RareCall,
         asked: impl Future<Output = Result<T, ClientError>>,
-        says: impl FnOnce(&T) -> ErrandTold,
+        says: impl FnOnce(&T) -> RareOutcome,
     ) -> Option<T> {
-        let open = self.recorder.set_out(self.number, call);
+        let open = self.recorder.invoke_rare(self.number, call);
         let answer = timeout(ANSWER_WITHIN, asked).await;
         let told = match &answer {
-            Err(_late) => ErrandTold::Unknown("no answer in time".to_owned()),
+            Err(_late) => RareOutcome::Unknown("no answer in time".to_owned()),
             Ok(Ok(answer)) => says(answer),
             Ok(Err(error)) => refusal(error),
         };
-        self.recorder.come_back(open, told);
+        self.recorder.answer_rare(open, told);
         answer.ok().and_then(Result::ok)
     }
 }
 
-fn refusal(error: &ClientError) -> ErrandTold {
+fn refusal(error: &ClientError) -> RareOutcome {
     match error.reason {
-        Some(ErrorReason::RoomNotFound) => ErrandTold::Absent,
-        Some(ErrorReason::RoomExists) => ErrandTold::Present,
-        Some(ErrorReason::EtagMismatch) => ErrandTold::Mismatch,
+        Some(ErrorReason::RoomNotFound) => RareOutcome::Absent,
+        Some(ErrorReason::RoomExists) => RareOutcome::Present,
+        Some(ErrorReason::EtagMismatch) => RareOutcome::Mismatch,
         _ => match outcome_of(error) {
-            Outcome::Refused { reason } => ErrandTold::Refused(reason),
-            _ => ErrandTold::Unknown(error.to_string()),
+            Outcome::Refused { reason } => RareOutcome::Refused(reason),
+            _ => RareOutcome::Unknown(error.to_string()),
         },
     }
 }

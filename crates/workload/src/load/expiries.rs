@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep};
 use super::actor::{Actor, pace};
 use super::batch::Batch;
 use super::consumer::{ack, receive_request, received};
-use super::queues::{PLAIN, dead_letters, make, name};
+use super::queues::{DEFAULT_QUEUE, dead_letters, make, name};
 use super::recorder::{Faults, Recorder};
-use super::reply::Told;
+use super::reply::CallResult;
 use super::sender::sent;
 use super::{Load, Workload, ending, queue_name};
 use crate::history::{Answer, Call, Delivery, Ending, History, QueueRules, Value};
@@ -48,7 +48,7 @@ const MOST_ITEMS: u64 = 900;
 /// A running workload that forces leases to expire.
 pub struct Expiries {
     workload: Workload,
-    ended: Arc<Ended>,
+    ended: Arc<ExpiryCounter>,
 }
 
 /// Result of the lease expiry workload.
@@ -61,14 +61,14 @@ pub struct Forced {
 }
 
 /// Counts expired leases by tracking the highest attempt of each item, by room and item number.
-pub struct Ended {
+pub struct ExpiryCounter {
     attempts: Mutex<BTreeMap<(usize, u64), u32>>,
     leases: AtomicU64,
     wanted: u64,
     enough: Notify,
 }
 
-impl Ended {
+impl ExpiryCounter {
     fn note(&self, room: usize, Delivery { item, attempt }: Delivery) {
         let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
         let newest = attempts.entry((room, item)).or_insert(1);
@@ -99,10 +99,14 @@ impl Ended {
 impl Expiries {
     /// Fills a queue in each room and starts the consumers that let leases expire.
     pub async fn start(clients: Vec<Client>, load: Load, wanted: u64) -> Result<Expiries> {
-        let rules = vec![QueueRules { name: name(PLAIN), max_attempts: 0 }];
+        let rules = vec![QueueRules { name: name(DEFAULT_QUEUE), max_attempts: 0 }];
         let mut workload = Workload::prepare(clients, load, rules).await?;
-        let ended =
-            Arc::new(Ended { attempts: Mutex::default(), leases: AtomicU64::new(0), wanted, enough: Notify::new() });
+        let ended = Arc::new(ExpiryCounter {
+            attempts: Mutex::default(),
+            leases: AtomicU64::new(0),
+            wanted,
+            enough: Notify::new(),
+        });
         let rooms = workload.load.rooms.len();
         let items = (wanted / SHARE_OF_WANTED / rooms as u64).clamp(FEWEST_ITEMS, MOST_ITEMS) as u32;
         let stopped = workload.stop.subscribe();
@@ -110,7 +114,7 @@ impl Expiries {
             let settings = QueueSettings { max_attempts: Some(0), ..QueueSettings::default() };
             let actor = |workload: &Workload| Actor { pace: pace(PACE), ..workload.actor(room, &stopped) };
             let first = actor(&workload);
-            make(&first.client, queue_name(&first.name, PLAIN), settings).await?;
+            make(&first.client, queue_name(&first.name, DEFAULT_QUEUE), settings).await?;
             workload.actors.spawn(fill(first, items));
             for _ in 0..IDLE {
                 workload.actors.spawn(take(actor(&workload), ended.clone()));
@@ -124,7 +128,7 @@ impl Expiries {
         self.workload.faults()
     }
 
-    pub fn ended(&self) -> Arc<Ended> {
+    pub fn ended(&self) -> Arc<ExpiryCounter> {
         self.ended.clone()
     }
 
@@ -157,10 +161,10 @@ impl Expiries {
 
 /// Returns a room's final state and its queue's count of failed deliveries.
 async fn read(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Result<(Ending, u64)> {
-    let left_in_queues = ending::drain(client, recorder, room, name, PLAIN..PLAIN + 1).await?;
-    let dead_letters = eventually("dead letters", || dead_letters(client, name, PLAIN)).await?;
+    let left_in_queues = ending::drain(client, recorder, room, name, DEFAULT_QUEUE..DEFAULT_QUEUE + 1).await?;
+    let dead_letters = eventually("dead letters", || dead_letters(client, name, DEFAULT_QUEUE)).await?;
     let queue = eventually("a queue's totals", || async {
-        let request = GetQueueRequest { name: queue_name(name, PLAIN), ..Default::default() };
+        let request = GetQueueRequest { name: queue_name(name, DEFAULT_QUEUE), ..Default::default() };
         client.get_queue(request).await?.queue.context("a queue")
     });
     let failed = queue.await?.totals.context("totals")?.failed;
@@ -175,9 +179,9 @@ async fn fill(mut actor: Actor, items: u32) {
         let count = items.saturating_sub(serial).clamp(1, FILL);
         let batch = Batch::plain((serial + 1..=serial + count).map(|serial| Value { writer, serial }));
         serial += count;
-        let request = batch.request(&actor.name, PLAIN, format!("fill-{writer}-{serial}"));
+        let request = batch.request(&actor.name, DEFAULT_QUEUE, format!("fill-{writer}-{serial}"));
         // The outcome is recorded, and the exact number of items does not matter.
-        let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
+        let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
         if serial >= items {
             tokio::select! {
                 () = sleep(NOW_AND_THEN) => {}
@@ -188,7 +192,7 @@ async fn fill(mut actor: Actor, items: u32) {
 }
 
 /// Receives ready items through a session and never acks them.
-async fn take(mut actor: Actor, ended: Arc<Ended>) {
+async fn take(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut receives = 0;
     while !ended.is_enough() {
         let Some(attached) = actor.attach().await else { return };
@@ -197,7 +201,7 @@ async fn take(mut actor: Actor, ended: Arc<Ended>) {
             let (request, call) = receive(&actor, receives, RECEIVE_ITEMS);
             let send = || attached.session.receive_items(request);
             let told = actor.ask(Some(attached.number), call, send, received).await;
-            let Told::Done(response) = told else { break };
+            let CallResult::Done(response) = told else { break };
             deliveries(received(&response).1).for_each(|delivery| ended.note(actor.room, delivery));
         }
         attached.close().await;
@@ -205,13 +209,13 @@ async fn take(mut actor: Actor, ended: Arc<Ended>) {
 }
 
 /// Receives a few items at a time and acks them after their leases have expired.
-async fn take_and_be_late(mut actor: Actor, ended: Arc<Ended>) {
+async fn take_and_be_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut late: VecDeque<(Instant, Vec<Delivery>)> = VecDeque::new();
     let mut receives = 0;
     while actor.turn().await {
         if let Some((_, deliveries)) = late.pop_front_if(|(due, _)| *due <= Instant::now()) {
             // The ack is expected to be stale; its outcome is recorded.
-            let _ = ack(&actor, None, PLAIN, deliveries).await;
+            let _ = ack(&actor, None, DEFAULT_QUEUE, deliveries).await;
         }
         if ended.is_enough() {
             continue;
@@ -219,7 +223,7 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<Ended>) {
         receives += 1;
         let (request, call) = receive(&actor, receives, LATE_ITEMS);
         let told = actor.ask(None, call, || actor.client.receive_items(request), received).await;
-        let Told::Done(response) = told else { continue };
+        let CallResult::Done(response) = told else { continue };
         let taken: Vec<Delivery> = deliveries(received(&response).1).collect();
         taken.iter().for_each(|delivery| ended.note(actor.room, *delivery));
         if !taken.is_empty() {
@@ -232,8 +236,8 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<Ended>) {
 /// items only one at a time.
 fn receive(actor: &Actor, number: u64, most: u32) -> (ReceiveItemsRequest, Call) {
     let consumer = format!("{}-{number}", actor.number);
-    let request = ReceiveItemsRequest { consumer, ..receive_request(&actor.name, PLAIN, most, WAIT, LEASE) };
-    (request, Call::Receive { queue: PLAIN, lease_ms: LEASE.as_millis() as u64 })
+    let request = ReceiveItemsRequest { consumer, ..receive_request(&actor.name, DEFAULT_QUEUE, most, WAIT, LEASE) };
+    (request, Call::Receive { queue: DEFAULT_QUEUE, lease_ms: LEASE.as_millis() as u64 })
 }
 
 fn deliveries(answer: Answer) -> impl Iterator<Item = Delivery> {
@@ -250,7 +254,8 @@ mod tests {
 
     #[test]
     fn each_redelivery_counts_as_one_expired_lease() {
-        let ended = Ended { attempts: Mutex::default(), leases: AtomicU64::new(0), wanted: 4, enough: Notify::new() };
+        let ended =
+            ExpiryCounter { attempts: Mutex::default(), leases: AtomicU64::new(0), wanted: 4, enough: Notify::new() };
         for (room, item, attempt) in [(0, 1, 1), (0, 1, 3), (0, 1, 2), (1, 1, 2), (0, 2, 1)] {
             ended.note(room, Delivery { item, attempt });
         }

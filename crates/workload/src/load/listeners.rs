@@ -14,7 +14,7 @@ use conclave_types::YjsClient;
 
 use super::actor::Actor;
 use super::document_name;
-use crate::history::{DocumentCopy, Heard, Transcript, Value};
+use crate::history::{DocumentCopy, LoggedMessage, Transcript, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
@@ -45,7 +45,7 @@ pub async fn follow_stream(mut actor: Actor) -> Transcript {
 pub async fn follow_in_session(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while let Some(attached) = actor.attach().await {
-        let (resource, after_revision) = (format!("{}/messages", actor.name), transcript.goes_on_after());
+        let (resource, after_revision) = (format!("{}/messages", actor.name), transcript.resume_revision());
         let subscribe = Subscribe { resource, after_revision, ..Default::default() };
         match attached.session.subscribe(subscribe).await {
             Ok(mut subscription) => listen(&mut actor, &mut subscription, &mut transcript).await,
@@ -80,13 +80,13 @@ impl Transcript {
     }
 
     /// Returns the revision to resume after, and counts the resumption.
-    fn goes_on_after(&mut self) -> u64 {
+    fn resume_revision(&mut self) -> u64 {
         self.resumes += u32::from(self.complete_to > 0);
         self.complete_to
     }
 
     async fn open(&mut self, client: &Client, room: &str) -> Result<EventStream<FollowMessagesRequest>, ClientError> {
-        let request = FollowMessagesRequest { parent: room.to_owned(), after_revision: self.goes_on_after() };
+        let request = FollowMessagesRequest { parent: room.to_owned(), after_revision: self.resume_revision() };
         match client.follow_messages(request).await {
             Ok(stream) => Ok(stream.reconnecting(RECONNECT_FOR)),
             Err(error) => {
@@ -110,7 +110,7 @@ impl Transcript {
             UpdateKind::Events(batch) => match batch.events() {
                 Ok(events) => self.heard.extend(events.into_iter().filter_map(|event| match event.kind {
                     Some(Kind::Message(message)) => {
-                        Some(Heard { revision: event.revision, value: Value::of_body(&message.body) })
+                        Some(LoggedMessage { revision: event.revision, value: Value::of_body(&message.body) })
                     }
                     _ => None,
                 })),

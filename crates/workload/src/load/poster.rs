@@ -5,7 +5,7 @@ use conclave_proto::v1::{GetRoomRequest, GetRoomResponse, NewMessage, PostMessag
 use tonic::Code;
 
 use super::actor::{Actor, Attached};
-use super::reply::Told;
+use super::reply::CallResult;
 use crate::history::{Answer, Call, Value};
 
 /// Maximum number of posts in flight.
@@ -36,8 +36,8 @@ pub async fn post_in_session(mut actor: Actor) {
             serial += burst;
             let replies = values.map(|value| post(&actor, &attached, value));
             let told = futures::future::join_all(replies).await;
-            let lost = told.iter().any(|told| matches!(told, Told::Unknown));
-            if lost || matches!(get_room(&actor, &attached).await, Told::Unknown) {
+            let lost = told.iter().any(|told| matches!(told, CallResult::Unknown));
+            if lost || matches!(get_room(&actor, &attached).await, CallResult::Unknown) {
                 break;
             }
             if actor.dice.roll(100) < LEAVING {
@@ -48,12 +48,12 @@ pub async fn post_in_session(mut actor: Actor) {
     }
 }
 
-async fn post(actor: &Actor, attached: &Attached, value: Value) -> Told<PostMessageResponse> {
+async fn post(actor: &Actor, attached: &Attached, value: Value) -> CallResult<PostMessageResponse> {
     let send = || attached.session.post_message(request(&actor.name, value, String::new()));
     actor.ask(Some(attached.number), Call::Post { value, again: false }, send, posted).await
 }
 
-async fn get_room(actor: &Actor, attached: &Attached) -> Told<GetRoomResponse> {
+async fn get_room(actor: &Actor, attached: &Attached) -> CallResult<GetRoomResponse> {
     let request = GetRoomRequest { name: actor.name.clone(), ..Default::default() };
     let send = || attached.session.get_room(request);
     actor.ask(Some(attached.number), Call::GetRoom, send, |read: &GetRoomResponse| (read.revision, Answer::Done)).await
@@ -68,7 +68,7 @@ pub async fn post_by_calls(mut actor: Actor) {
         let value = Value { writer, serial };
         let again = actor.dice.roll(100) < AGAIN;
         let told = actor.ask(None, Call::Post { value, again: false }, || call(&actor, value), posted).await;
-        if again && matches!(told, Told::Done(_)) {
+        if again && matches!(told, CallResult::Done(_)) {
             // The outcome is recorded for the checker and not needed here.
             let _ = actor.ask(None, Call::Post { value, again: true }, || call(&actor, value), posted).await;
         }

@@ -10,13 +10,13 @@ use conclave_proto::v1::{QueueSettings, dead_letter, failed_delivery};
 use std::time::Duration;
 
 use super::queue_name;
-use crate::history::{DeadLetter, Death, Failure, QueueRules, Value};
+use crate::history::{DeadLetter, DeadLetterReason, Failure, QueueRules, Value};
 use crate::patience::eventually;
 
 /// Index of the queue with default settings, whose items have no options.
-pub const PLAIN: u16 = 0;
+pub const DEFAULT_QUEUE: u16 = 0;
 /// Index of the queue whose items have options and are dead-lettered after few attempts.
-pub const RICH: u16 = 1;
+pub const OPTIONS_QUEUE: u16 = 1;
 pub const QUEUES: u16 = 2;
 
 /// The cluster's default for `max_attempts`.
@@ -30,7 +30,7 @@ const PAGE: u32 = 500;
 /// Returns the settings of the queues in each room.
 pub fn rules() -> Vec<QueueRules> {
     let rules = |queue, max_attempts| QueueRules { name: name(queue), max_attempts };
-    vec![rules(PLAIN, DEFAULT_ATTEMPTS), rules(RICH, RICH_ATTEMPTS)]
+    vec![rules(DEFAULT_QUEUE, DEFAULT_ATTEMPTS), rules(OPTIONS_QUEUE, RICH_ATTEMPTS)]
 }
 
 /// Returns a queue's name, without the room prefix.
@@ -45,7 +45,7 @@ pub async fn make_rich(client: &Client, room: &str) -> Result<()> {
         backoff: RICH_BACKOFF.try_into().ok(),
         ..QueueSettings::default()
     };
-    make(client, queue_name(room, RICH), settings).await
+    make(client, queue_name(room, OPTIONS_QUEUE), settings).await
 }
 
 pub async fn make(client: &Client, name: String, settings: QueueSettings) -> Result<()> {
@@ -89,9 +89,9 @@ pub async fn dead_letters(client: &Client, room: &str, queue: u16) -> Result<Vec
 fn letter(of: u16, item: QueueItem) -> Option<DeadLetter> {
     let (content, letter) = (item.content?, item.dead_letter?);
     let reason = match letter.reason() {
-        dead_letter::Reason::TooManyAttempts => Death::TooManyAttempts,
-        dead_letter::Reason::Rejected => Death::Rejected,
-        dead_letter::Reason::Unspecified => Death::Unspecified,
+        dead_letter::Reason::TooManyAttempts => DeadLetterReason::TooManyAttempts,
+        dead_letter::Reason::Rejected => DeadLetterReason::Rejected,
+        dead_letter::Reason::Unspecified => DeadLetterReason::Unspecified,
     };
     let failures = letter.failures.iter().map(|failed| {
         let kind = match failed.kind() {

@@ -12,7 +12,8 @@ use conclave_types::Clock;
 use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
-    Call, Consumption, Errand, ErrandCall, ErrandTold, Fault, Handed, History, Operation, Outcome, QueueRules,
+    Call, Consumption, Fault, History, Operation, Outcome, QueueRules, RareCall, RareOperation, RareOutcome,
+    StreamDelivery,
 };
 
 pub struct Recorder {
@@ -104,25 +105,25 @@ impl Recorder {
     }
 
     /// Records a delivery that a consumer received through its stream.
-    pub fn hand(&self, consuming: &Consuming, handed: Handed) {
+    pub fn hand(&self, consuming: &Consuming, handed: StreamDelivery) {
         self.lock().consumptions[consuming.0].handed.push(handed);
     }
 
     /// Records the invocation of one of the less frequent operations.
-    pub fn set_out(&self, actor: u32, call: ErrandCall) -> Open {
-        let told = ErrandTold::Unknown("no answer until the end".to_owned());
+    pub fn invoke_rare(&self, actor: u32, call: RareCall) -> Open {
+        let told = RareOutcome::Unknown("no answer until the end".to_owned());
         let mut history = self.lock();
         let invoked = self.now();
-        history.errands.push(Errand { actor, invoked, answered: None, call, told });
+        history.errands.push(RareOperation { actor, invoked, answered: None, call, told });
         Open(history.errands.len() - 1)
     }
 
     /// Records the outcome of one of the less frequent operations.
-    pub fn come_back(&self, open: Open, told: ErrandTold) {
+    pub fn answer_rare(&self, open: Open, told: RareOutcome) {
         let mut history = self.lock();
         let now = self.now();
         let errand = &mut history.errands[open.0];
-        if !matches!(told, ErrandTold::Unknown(_)) {
+        if !matches!(told, RareOutcome::Unknown(_)) {
             errand.answered = Some(now);
         }
         errand.told = told;

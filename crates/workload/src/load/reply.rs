@@ -8,7 +8,7 @@ use crate::history::Outcome;
 
 /// Outcome of a call.
 #[derive(Debug)]
-pub enum Told<T> {
+pub enum CallResult<T> {
     Done(T),
     /// The call certainly had no effect.
     Refused,
@@ -16,9 +16,9 @@ pub enum Told<T> {
     Unknown,
 }
 
-impl<T> Told<T> {
+impl<T> CallResult<T> {
     pub fn is_known(&self) -> bool {
-        !matches!(self, Told::Unknown)
+        !matches!(self, CallResult::Unknown)
     }
 }
 

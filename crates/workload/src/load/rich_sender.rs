@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::actor::Actor;
 use super::batch::Batch;
-use super::queues::RICH;
-use super::reply::Told;
+use super::queues::OPTIONS_QUEUE;
+use super::reply::CallResult;
 use super::sender::sent;
 use crate::history::{ItemOptions, Value};
 
@@ -33,9 +33,12 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = items.next(&mut actor);
-            let request = batch.request(&actor.name, RICH, String::new());
+            let request = batch.request(&actor.name, OPTIONS_QUEUE, String::new());
             let send = || attached.session.send_items(request);
-            if matches!(actor.ask(Some(attached.number), batch.call(RICH), send, sent).await, Told::Unknown) {
+            if matches!(
+                actor.ask(Some(attached.number), batch.call(OPTIONS_QUEUE), send, sent).await,
+                CallResult::Unknown
+            ) {
                 break;
             }
         }
@@ -47,9 +50,9 @@ pub async fn send(mut actor: Actor) {
             let batch = items.next(&mut actor);
             // The request id is unique per send, so resent items are deduplicated only by message id.
             let request_id = format!("rich-{}-{}", items.writer, items.sends);
-            let request = batch.request(&actor.name, RICH, request_id);
+            let request = batch.request(&actor.name, OPTIONS_QUEUE, request_id);
             // The outcome is recorded and does not affect the next batch, even one that repeats these items.
-            let _ = actor.ask(None, batch.call(RICH), || actor.client.send_items(request), sent).await;
+            let _ = actor.ask(None, batch.call(OPTIONS_QUEUE), || actor.client.send_items(request), sent).await;
         }
     }
 }

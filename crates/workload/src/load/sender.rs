@@ -4,8 +4,8 @@ use conclave_proto::v1::SendItemsResponse;
 
 use super::actor::Actor;
 use super::batch::{Batch, LARGEST};
-use super::queues::PLAIN;
-use super::reply::Told;
+use super::queues::DEFAULT_QUEUE;
+use super::reply::CallResult;
 use crate::history::{Answer, Value};
 
 /// Maximum number of items per send.
@@ -28,9 +28,12 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = values.next(&mut actor);
-            let request = batch.request(&actor.name, PLAIN, String::new());
+            let request = batch.request(&actor.name, DEFAULT_QUEUE, String::new());
             let send = || attached.session.send_items(request);
-            if matches!(actor.ask(Some(attached.number), batch.call(PLAIN), send, sent).await, Told::Unknown) {
+            if matches!(
+                actor.ask(Some(attached.number), batch.call(DEFAULT_QUEUE), send, sent).await,
+                CallResult::Unknown
+            ) {
                 break;
             }
         }
@@ -40,9 +43,10 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = values.next(&mut actor);
-            let request = batch.request(&actor.name, PLAIN, format!("send-{}-{}", values.writer, values.serial));
+            let request =
+                batch.request(&actor.name, DEFAULT_QUEUE, format!("send-{}-{}", values.writer, values.serial));
             // The outcome is recorded and does not affect the next batch.
-            let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
+            let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
         }
     }
 }
@@ -56,9 +60,9 @@ pub async fn send_much(actor: Actor, calls: u32) {
         }
         let first = call * LARGEST as u32 + 1;
         let batch = Batch::largest((first..first + LARGEST as u32).map(|serial| Value { writer, serial }));
-        let request = batch.request(&actor.name, PLAIN, format!("much-{writer}-{call}"));
+        let request = batch.request(&actor.name, DEFAULT_QUEUE, format!("much-{writer}-{call}"));
         // The outcome is recorded and does not affect the next send.
-        let _ = actor.ask(None, batch.call(PLAIN), || actor.client.send_items(request), sent).await;
+        let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
     }
 }
 

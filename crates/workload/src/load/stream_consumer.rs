@@ -10,11 +10,11 @@ use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
 use super::consumer::{LEASE, delivery, received_one};
-use super::fate::Fates;
+use super::delivery_actions::DeliveryActions;
 use super::queue_name;
-use super::queues::RICH;
+use super::queues::OPTIONS_QUEUE;
 use super::recorder::Consuming;
-use crate::history::Handed;
+use crate::history::StreamDelivery;
 
 /// Maximum number of unsettled deliveries that the consumer holds.
 const WINDOW: u32 = 6;
@@ -22,19 +22,19 @@ const WINDOW: u32 = 6;
 const LEAVING: usize = 4;
 
 pub async fn consume(mut actor: Actor) {
-    let consuming = actor.recorder.consume(actor.number, actor.room, RICH, LEASE);
-    let mut fates = Fates::default();
+    let consuming = actor.recorder.consume(actor.number, actor.room, OPTIONS_QUEUE, LEASE);
+    let mut actions = DeliveryActions::default();
     while actor.turn().await {
         let asked = actor.recorder.open_stream(&consuming);
         let opened = timeout(ANSWER_WITHIN, actor.client.consume_items(request(&actor))).await;
         let Ok(Ok(mut stream)) = opened else { continue };
-        while next(&mut actor, &mut stream, &consuming, asked, &mut fates).await {}
+        while next(&mut actor, &mut stream, &consuming, asked, &mut actions).await {}
     }
 }
 
 fn request(actor: &Actor) -> ConsumeItemsRequest {
     ConsumeItemsRequest {
-        parent: queue_name(&actor.name, RICH),
+        parent: queue_name(&actor.name, OPTIONS_QUEUE),
         consumer: format!("stream-{}", actor.number),
         window: WINDOW,
         lease: LEASE.try_into().ok(),
@@ -48,7 +48,7 @@ async fn next(
     stream: &mut EventStream<ConsumeItemsRequest>,
     consuming: &Consuming,
     asked: u64,
-    fates: &mut Fates,
+    actions: &mut DeliveryActions,
 ) -> bool {
     tokio::select! {
         is_turn = actor.turn() => {
@@ -56,10 +56,10 @@ async fn next(
                 return false;
             }
             // The outcomes are recorded, and items whose call had no effect are redelivered.
-            fates.settle(actor, None).await;
+            actions.settle(actor, None).await;
             actor.dice.roll(100) >= LEAVING
         }
-        told = stream.next() => take(actor, told, consuming, asked, fates),
+        told = stream.next() => take(actor, told, consuming, asked, actions),
     }
 }
 
@@ -69,7 +69,7 @@ fn take(
     told: Option<Result<Update, ClientError>>,
     consuming: &Consuming,
     asked: u64,
-    fates: &mut Fates,
+    actions: &mut DeliveryActions,
 ) -> bool {
     let Some(Ok(update)) = told else { return false };
     let UpdateKind::Events(batch) = update.kind else { return true };
@@ -79,8 +79,8 @@ fn take(
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
         let (at, received) = (actor.recorder.now(), received_one(&delivered));
         let revision = (event.revision > 0).then_some(event.revision);
-        actor.recorder.hand(consuming, Handed { asked, at, revision, received });
-        fates.decide(actor, delivery(&delivered));
+        actor.recorder.hand(consuming, StreamDelivery { asked, at, revision, received });
+        actions.decide(actor, delivery(&delivered));
     }
     true
 }

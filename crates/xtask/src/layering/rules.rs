@@ -42,7 +42,7 @@ pub const STATE_MACHINE: &str = "conclave-room";
 /// Crates that link neither the state machine nor the log's codec, so that a change there does not rebuild them.
 pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gateway"];
 
-/// The workspace crates that each crate may depend on, innermost first. Every crate must be listed here or in `BESIDE`.
+/// The workspace crates that each crate may depend on, innermost first. Every crate must be listed here or in `UNSHIPPED`.
 pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
@@ -131,7 +131,7 @@ pub const EDGES: [(&str, &[&str]); 22] = [
 ];
 
 /// Test and benchmark crates. No shipped crate depends on them, so they may use any other crate.
-pub const BESIDE: [&str; 7] = [
+pub const UNSHIPPED: [&str; 7] = [
     "conclave-testkit",
     "conclave-fuzz",
     "conclave-workload",

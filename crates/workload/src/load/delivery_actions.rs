@@ -10,14 +10,14 @@ use tokio::time::Instant;
 use super::actor::{Actor, Attached};
 use super::consumer::{LATE_AFTER, ack, ids, request_id, settled};
 use super::queue_name;
-use super::queues::RICH;
-use super::reply::Told;
+use super::queues::OPTIONS_QUEUE;
+use super::reply::CallResult;
 use crate::history::{Call, Delivery};
 
 /// Percentage of deliveries that get each action. The rest are acked at once.
 const FORGOTTEN: usize = 5;
 const LATE: usize = 5;
-const GIVEN_BACK: usize = 10;
+const NACKED: usize = 10;
 const REJECTED: usize = 4;
 const EXTENDED: usize = 6;
 /// Maximum redelivery delay of a nack.
@@ -28,9 +28,9 @@ const ACKED_WITHIN: Duration = Duration::from_secs(4);
 
 /// The deliveries that a consumer holds, grouped by its next action on them.
 #[derive(Default)]
-pub struct Fates {
+pub struct DeliveryActions {
     acked: Vec<Delivery>,
-    given_back: Vec<Delivery>,
+    nacked: Vec<Delivery>,
     rejected: Vec<Delivery>,
     extended: Vec<Delivery>,
     /// Deliveries to ack later, sorted by due time.
@@ -39,7 +39,7 @@ pub struct Fates {
     decided: BTreeSet<Delivery>,
 }
 
-impl Fates {
+impl DeliveryActions {
     /// Chooses the action for a delivery, unless one was already chosen.
     pub fn decide(&mut self, actor: &mut Actor, delivery: Delivery) {
         if !self.decided.insert(delivery) {
@@ -54,8 +54,8 @@ impl Fates {
         if is(FORGOTTEN) {
         } else if is(LATE) {
             self.acknowledge_after(LATE_AFTER, delivery);
-        } else if is(GIVEN_BACK) {
-            self.given_back.push(delivery);
+        } else if is(NACKED) {
+            self.nacked.push(delivery);
         } else if is(REJECTED) {
             self.rejected.push(delivery);
         } else if is(EXTENDED) {
@@ -79,12 +79,12 @@ impl Fates {
         }
         let mut is_known = true;
         if !acked.is_empty() {
-            is_known &= ack(actor, attached, RICH, acked).await.is_known();
+            is_known &= ack(actor, attached, OPTIONS_QUEUE, acked).await.is_known();
         }
-        let given_back = std::mem::take(&mut self.given_back);
-        if !given_back.is_empty() {
+        let nacked = std::mem::take(&mut self.nacked);
+        if !nacked.is_empty() {
             let delay = (actor.dice.roll(2) == 0).then(|| actor.dice.time(DELAY));
-            is_known &= nack(actor, attached, given_back, delay, false).await.is_known();
+            is_known &= nack(actor, attached, nacked, delay, false).await.is_known();
         }
         let rejected = std::mem::take(&mut self.rejected);
         if !rejected.is_empty() {
@@ -105,18 +105,18 @@ async fn nack(
     deliveries: Vec<Delivery>,
     delay: Option<Duration>,
     reject: bool,
-) -> Told<NackDeliveriesResponse> {
+) -> CallResult<NackDeliveriesResponse> {
     let request = NackDeliveriesRequest {
-        parent: queue_name(&actor.name, RICH),
+        parent: queue_name(&actor.name, OPTIONS_QUEUE),
         deliveries: ids(&deliveries),
         delay: delay.and_then(|delay| delay.try_into().ok()),
         reject,
         release: false,
         reason: "as the dice fell".to_owned(),
-        request_id: attached.map_or_else(|| request_id(actor, "nack", RICH, &deliveries), |_| String::new()),
+        request_id: attached.map_or_else(|| request_id(actor, "nack", OPTIONS_QUEUE, &deliveries), |_| String::new()),
     };
     let delay_ms = delay.map(|delay| delay.as_millis() as u64);
-    let call = Call::Nack { queue: RICH, deliveries, delay_ms, reject };
+    let call = Call::Nack { queue: OPTIONS_QUEUE, deliveries, delay_ms, reject };
     let answer = |told: &NackDeliveriesResponse| settled(told.revision, told.results());
     match attached {
         Some(Attached { session, number }) => {
@@ -131,14 +131,14 @@ async fn extend(
     attached: Option<&Attached>,
     deliveries: Vec<Delivery>,
     lease: Duration,
-) -> Told<ExtendLeasesResponse> {
+) -> CallResult<ExtendLeasesResponse> {
     let request = ExtendLeasesRequest {
-        parent: queue_name(&actor.name, RICH),
+        parent: queue_name(&actor.name, OPTIONS_QUEUE),
         deliveries: ids(&deliveries),
         lease: lease.try_into().ok(),
-        request_id: attached.map_or_else(|| request_id(actor, "extend", RICH, &deliveries), |_| String::new()),
+        request_id: attached.map_or_else(|| request_id(actor, "extend", OPTIONS_QUEUE, &deliveries), |_| String::new()),
     };
-    let call = Call::Extend { queue: RICH, deliveries, lease_ms: lease.as_millis() as u64 };
+    let call = Call::Extend { queue: OPTIONS_QUEUE, deliveries, lease_ms: lease.as_millis() as u64 };
     let answer = |told: &ExtendLeasesResponse| settled(told.revision, told.results());
     match attached {
         Some(Attached { session, number }) => {
