@@ -23,7 +23,7 @@ use conclave_client::Client;
 use tokio::time::Instant;
 
 use crate::site::{Layout, Site};
-use conclave_workload::checks::{Demand, judge};
+use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 use kind::Kind;
@@ -74,7 +74,7 @@ pub async fn run(options: Options) -> Result<()> {
     stage.explain(acted)?;
     let history = stage.explain(workload.finish().await)?;
     let seconds = options.lasts.as_secs();
-    let verdict = judge(&history, &demand(seconds, &options.layout));
+    let verdict = verify_history(&history, &demand(seconds, &options.layout));
     let summary = Summary::of(&history, &verdict, &options, &stage);
     eprintln!("{summary}");
     if let Some(path) = &options.report {

@@ -227,7 +227,7 @@ async fn a_crashed_participant_is_removed_when_its_lease_expires() {
         })
         .await?;
         let lingered = died.elapsed();
-        eprintln!("gone {lingered:.2?} after its death, lease {LEASE:?}");
+        eprintln!("gone {lingered:.2?} after its client was killed, lease {LEASE:?}");
         ensure!(lingered <= LEASE + LEASE_SLACK, "a ghost stayed for {lingered:?}");
         // A lost connection must not detach the participant, who might reconnect. The last lease renewal came somewhat
         // before the drop.

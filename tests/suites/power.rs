@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN, size};
 use conclave_tests::ledger::Ledger;
 use conclave_tests::site::{Clocks, Disks, IMAGE_MIB, Layout, Site, Wires, enclosed};
-use conclave_workload::checks::{Demand, judge};
+use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::{Dice, seed_of_run};
 use conclave_workload::load::{Load, Workload};
 
@@ -25,7 +25,7 @@ const SHARDS: u16 = 4;
 /// Number of rooms that the ledger writes to, enough to cover most shards.
 const ROOMS: usize = 6;
 /// Number of rooms of the load whose history is checked at the end.
-const JUDGED_ROOMS: usize = 2;
+const CHECKED_ROOMS: usize = 2;
 /// Minimum number of operations of each kind per cut, so that the checker has enough to check.
 const OPERATIONS_A_CUT: u64 = 2;
 /// The load must send at least one item of 1 KiB or more per this many cuts.
@@ -73,7 +73,7 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
     }
     evidence.fact("seed", seed);
     let client = site.cluster().client_with_room("writer", "ledger").await?;
-    let workload = Workload::start(vec![client.clone()], Load::new(JUDGED_ROOMS, seed)).await?;
+    let workload = Workload::start(vec![client.clone()], Load::new(CHECKED_ROOMS, seed)).await?;
     let mut ledger = Ledger::open(client, ROOMS).await?;
     ledger.flow(SERVE_WITHIN).await?;
     for cut in 0..cuts {
@@ -106,9 +106,9 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
     let account = ledger.close().await?;
     evidence.fact("writes and reads", &account);
     let history = workload.finish().await?;
-    let verdict = judge(&history, &Demand::new(cuts * OPERATIONS_A_CUT).large_items(cuts / CUTS_A_LARGE_ITEM));
+    let verdict = verify_history(&history, &Demand::new(cuts * OPERATIONS_A_CUT).large_items(cuts / CUTS_A_LARGE_ITEM));
     let tally = verdict.settle("power", &history, &std::env::temp_dir())?;
-    evidence.fact("operations that were judged", tally.all());
+    evidence.fact("operations that were checked", tally.all());
     evidence.fact("large items among what was sent", tally.large_items());
     evidence.save()?;
     eprintln!("{}", evidence.report());

@@ -226,14 +226,14 @@ async fn is_settled(client: &Client) -> Result<()> {
     let list = ListItemsRequest { parent: DEAD.into(), page_size: 1_000, ..Default::default() };
     let letters: Vec<QueueItem> = client.list_items(list).await?.items;
     ensure!(letters.len() == poison.len(), "{} dead letters", letters.len());
-    let mut buried = BTreeSet::new();
+    let mut dead_lettered = BTreeSet::new();
     for letter in letters {
         let body = letter.content.context("no content")?.body;
-        buried.insert(std::str::from_utf8(&body)?.parse::<u64>()?);
-        let story = letter.dead_letter.context("no story")?;
-        let told = (story.reason(), story.attempts, story.failures.len());
-        ensure!(told == (Reason::TooManyAttempts, MAX_ATTEMPTS, MAX_ATTEMPTS as usize), "{story:?}");
+        dead_lettered.insert(std::str::from_utf8(&body)?.parse::<u64>()?);
+        let dead_letter_record = letter.dead_letter.context("no dead-letter record")?;
+        let told = (dead_letter_record.reason(), dead_letter_record.attempts, dead_letter_record.failures.len());
+        ensure!(told == (Reason::TooManyAttempts, MAX_ATTEMPTS, MAX_ATTEMPTS as usize), "{dead_letter_record:?}");
     }
-    ensure!(buried == poison, "not the poison: {buried:?}");
+    ensure!(dead_lettered == poison, "not the poison: {dead_lettered:?}");
     Ok(())
 }

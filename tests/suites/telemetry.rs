@@ -172,11 +172,11 @@ async fn work(client: &Client) -> Result<()> {
     client.send_items(SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() }).await?;
     let deliveries = client.receive_items(receive(2)).await?.deliveries;
     let mut ids = deliveries.into_iter().map(|delivery| vec![delivery.id.unwrap_or_default()]);
-    let (done, given_back) = (ids.next().context("an item")?, ids.next().context("another")?);
+    let (done, nacking) = (ids.next().context("an item")?, ids.next().context("another")?);
     let parent = QUEUE.to_owned();
     let request = AckDeliveriesRequest { parent: parent.clone(), deliveries: done, ..Default::default() };
     client.ack_deliveries(request).await?;
-    client.nack_deliveries(NackDeliveriesRequest { parent, deliveries: given_back, ..Default::default() }).await?;
+    client.nack_deliveries(NackDeliveriesRequest { parent, deliveries: nacking, ..Default::default() }).await?;
     // The dashboards also show failed calls.
     let unknown = GetQueueRequest { name: "rooms/lab/queues/unknown".to_owned(), ..Default::default() };
     ensure!(client.get_queue(unknown).await.is_err(), "there is an unknown queue");

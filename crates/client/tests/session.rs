@@ -80,7 +80,7 @@ async fn closing_waits_for_replies_and_acknowledges_them() {
     let reply = session.send_items(send(body(0)));
     in_time(session.close()).await;
     assert!(in_time(reply).await.is_ok());
-    assert_eq!(cluster.kept_outcomes(), 0);
+    assert_eq!(cluster.stored_outcomes(), 0);
 }
 
 #[tokio::test]

@@ -140,7 +140,7 @@ async fn a_client_does_not_notice_that_its_host_is_killed() {
     let hello = edge.cluster.hellos().pop().unwrap();
     assert!(hello.unanswered && hello.sent_sequence >= 800 && !hello.resume_token.is_empty(), "{hello:?}");
     in_time(session.close()).await;
-    assert_eq!(edge.cluster.kept_outcomes(), 0, "the client's last acknowledgement arrived");
+    assert_eq!(edge.cluster.stored_outcomes(), 0, "the client's last acknowledgement arrived");
 }
 
 #[tokio::test]

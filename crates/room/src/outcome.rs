@@ -268,7 +268,7 @@ pub struct Endings {
     /// Number of leases that expired.
     pub leases: u64,
     /// Number of items whose time to live ended.
-    pub lives: u64,
+    pub expiries: u64,
     /// Number of items that were dead-lettered, after too many attempts or a rejection.
-    pub deaths: u64,
+    pub dead_lettered: u64,
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use conclave_workload::checks::{Demand, Verdict, judge, overlaps, soonest, violations};
+use conclave_workload::checks::{Demand, Verdict, overlaps, soonest, verify_history, violations};
 use conclave_workload::dice::Dice;
 use conclave_workload::history::History;
 use conclave_workload::load::Faults;
@@ -249,7 +249,7 @@ impl World {
     fn check_general_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
         // These minimums are far below a normal run's counts, but above those of a run that barely made progress.
         let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
-        let verdict = judge(&history, &demand);
+        let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
             Verdict::Ok(_) => Vec::new(),
             Verdict::Violations(_, violations) => {

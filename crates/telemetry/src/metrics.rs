@@ -144,7 +144,7 @@ section! { QUEUES "Queues of a host":
         "Deliveries of items: streamed, received or taken.";
     ITEMS_ACKED "conclave.queue.items.acked" Counter, Count("item"), BY_SHARD,
         "Deliveries acknowledged, and items taken at most once.";
-    ITEMS_GIVEN_BACK "conclave.queue.items.given_back" Counter, Count("item"), BY_SHARD,
+    ITEMS_NACKED "conclave.queue.items.given_back" Counter, Count("item"), BY_SHARD,
         "Deliveries given back without a reject.";
     ITEMS_REJECTED "conclave.queue.items.rejected" Counter, Count("item"), BY_SHARD,
         "Deliveries rejected.";

@@ -10,6 +10,8 @@
 //! allows both. The invariants are named as in `docs/guarantees.md`.
 
 mod acknowledged;
+#[cfg(test)]
+mod builder;
 mod dead_letters;
 mod delays;
 mod deliveries;
@@ -27,8 +29,6 @@ mod queues;
 mod reads;
 mod rooms;
 mod sessions;
-#[cfg(test)]
-mod story;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ pub const INVARIANTS: [(&str, Check); 17] = [
     ("leases of an item do not overlap", leases::check),
     ("a group's items are delivered one after the other", groups::check),
     ("an item is not delivered before its time", delays::check),
-    ("dead letters tell their story", dead_letters::check),
+    ("dead letters have their delivery history", dead_letters::check),
     ("followers are told the whole log", followers::check),
     ("documents converge", documents::check),
     ("documents are linearizable", linearizable::check),
@@ -82,7 +82,7 @@ pub const INVARIANTS: [(&str, Check); 17] = [
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.
-pub fn judge(history: &History, demand: &Demand) -> Verdict {
+pub fn verify_history(history: &History, demand: &Demand) -> Verdict {
     let tally = Tally::of(history);
     let violations = violations(history);
     if !violations.is_empty() {

@@ -4,8 +4,8 @@
 //! Times are microseconds since the start of the run, on one monotonic clock. A history is saved as the serde JSON of
 //! these types (see `tests/README.md`), so that other tools can check it too.
 
-mod errand;
 mod queue;
+mod rare_call;
 pub mod value;
 
 use std::fs::File;
@@ -15,10 +15,10 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-pub use errand::{RareCall, RareOperation, RareOutcome};
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
+pub use rare_call::{RareCall, RareOperation, RareOutcome};
 pub use value::{Value, Values, tokens};
 
 /// Format identifier stored in each history file.
@@ -37,7 +37,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// The less frequent operations, sorted by invocation time.
     #[serde(default)]
-    pub errands: Vec<RareOperation>,
+    #[serde(rename = "errands")]
+    pub rare_operations: Vec<RareOperation>,
     pub transcripts: Vec<Transcript>,
     #[serde(default)]
     pub consumptions: Vec<Consumption>,
@@ -234,7 +235,7 @@ impl History {
             rooms,
             queues: Vec::new(),
             operations: Vec::new(),
-            errands: Vec::new(),
+            rare_operations: Vec::new(),
             transcripts: Vec::new(),
             consumptions: Vec::new(),
             faults: Vec::new(),

@@ -3,7 +3,7 @@
 //! On each turn an actor makes one request or a small burst, and records the outcome. A request without a reply is
 //! recorded as *unknown*, never as failed. After an error the actor opens a new session, so the workload runs until it
 //! is stopped. [`Workload::finish`] stops the actors, reads all data back, and returns the history for
-//! [`crate::checks::judge`].
+//! [`crate::checks::verify_history`].
 //!
 //! After [`MAX_OPERATIONS`] operations, the run continues without load.
 
@@ -13,11 +13,11 @@ mod consumer;
 mod delivery_actions;
 mod editor;
 mod ending;
-mod errands;
 pub mod expiries;
 mod listeners;
 mod poster;
 mod queues;
+mod rare_operations;
 mod reader;
 mod recorder;
 mod reply;
@@ -49,8 +49,8 @@ pub const MAX_OPERATIONS: usize = 500_000;
 /// Number of documents in each room.
 pub const DOCUMENTS: u16 = 2;
 /// Number of actors that run the less frequent operations, and the room they use.
-const ERRAND_RUNNERS: usize = 2;
-const ERRANDS: &str = "errands";
+const RARE_CALLERS: usize = 2;
+const RARE_ROOM: &str = "errands";
 /// Sends per thousand that have large items. They carry several times as many bytes as all small items.
 const LARGE_SENDS: usize = 50;
 /// Time limit for all actors to stop. Allows for one operation to time out.
@@ -109,7 +109,7 @@ impl Workload {
     pub async fn start(clients: Vec<Client>, load: Load) -> Result<Workload> {
         let mut workload = Workload::prepare(clients, load, queues::rules()).await?;
         let first = workload.clients.first().context("a load needs a client")?;
-        create(first, ERRANDS).await?;
+        create(first, RARE_ROOM).await?;
         for room in &workload.load.rooms {
             queues::make_rich(first, &format!("rooms/{room}")).await?;
         }
@@ -117,9 +117,9 @@ impl Workload {
         for room in 0..workload.load.rooms.len() {
             workload.people(room, &stopped);
         }
-        for _ in 0..ERRAND_RUNNERS {
+        for _ in 0..RARE_CALLERS {
             let actor = workload.actor(0, &stopped);
-            workload.actors.spawn(errands::run(actor, ERRANDS.to_owned()));
+            workload.actors.spawn(rare_operations::run(actor, RARE_ROOM.to_owned()));
         }
         Ok(workload)
     }

@@ -172,7 +172,7 @@ mod tests {
         }
     }
 
-    fn judge(history: &[(u64, u64, Do)]) -> Order {
+    fn order_of(history: &[(u64, u64, Do)]) -> Order {
         let timed = |(invoked, returned, operation): &(u64, u64, Do)| Timed {
             invoked: *invoked,
             returned: (*returned > 0).then_some(*returned),
@@ -183,28 +183,28 @@ mod tests {
 
     #[test]
     fn linearizable_history_is_accepted() {
-        assert_eq!(judge(&[]), Order::Exists);
-        assert_eq!(judge(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
+        assert_eq!(order_of(&[]), Order::Exists);
+        assert_eq!(order_of(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
         // The operations are concurrent, so either may come first.
-        assert_eq!(judge(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]), Order::Exists);
-        assert_eq!(judge(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]), Order::Exists);
+        assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]), Order::Exists);
+        assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]), Order::Exists);
     }
 
     #[test]
     fn read_of_an_overwritten_value_is_not_linearizable() {
-        assert_eq!(judge(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(0))]), Order::None { ordered: 1 });
+        assert_eq!(order_of(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(0))]), Order::None { ordered: 1 });
         let back = [(1, 9, Do::Set(1)), (2, 3, Do::Read(1)), (4, 5, Do::Read(0))];
-        assert!(matches!(judge(&back), Order::None { .. }));
+        assert!(matches!(order_of(&back), Order::None { .. }));
         let twice = [(1, 2, Do::Set(1)), (3, 4, Do::Set(2)), (5, 9, Do::Read(2)), (6, 8, Do::Read(1))];
-        assert!(matches!(judge(&twice), Order::None { .. }));
+        assert!(matches!(order_of(&twice), Order::None { .. }));
     }
 
     #[test]
     fn write_with_unknown_outcome_may_take_effect_late_or_never() {
-        assert_eq!(judge(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0)), (5, 6, Do::Read(1))]), Order::Exists);
-        assert_eq!(judge(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
+        assert_eq!(order_of(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0)), (5, 6, Do::Read(1))]), Order::Exists);
+        assert_eq!(order_of(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
         let back = [(1, 0, Do::Set(1)), (3, 4, Do::Read(1)), (5, 6, Do::Read(0))];
-        assert!(matches!(judge(&back), Order::None { .. }));
+        assert!(matches!(order_of(&back), Order::None { .. }));
     }
 
     #[test]
@@ -212,6 +212,6 @@ mod tests {
         // Many concurrent writes, and a read that matches none of their orders.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));
-        assert_eq!(judge(&history), Order::TooHard);
+        assert_eq!(order_of(&history), Order::TooHard);
     }
 }

@@ -5,7 +5,7 @@
 //! no log may contain an unexpected warning, and these clients must have lost nothing.
 //!
 //! [`calls`] is a table of invalid calls and [`frames`] a table of invalid session frames. Cases with several steps are
-//! in the module [`stories`].
+//! in the module [`scenarios`].
 
 mod bystander;
 mod calls;
@@ -13,7 +13,7 @@ mod companion;
 mod expected;
 mod frames;
 mod place;
-mod stories;
+mod scenarios;
 mod updates;
 
 use std::time::Duration;
@@ -61,9 +61,9 @@ async fn run() -> Result<()> {
         ran += 1;
         note(&mut failures, case.name, tokio::time::timeout(CASE_WITHIN, case.run(&place)).await);
     }
-    for (name, story) in stories::all(&place) {
+    for (name, scenario) in scenarios::all(&place) {
         ran += 1;
-        note(&mut failures, name, tokio::time::timeout(CASE_WITHIN, story).await);
+        note(&mut failures, name, tokio::time::timeout(CASE_WITHIN, scenario).await);
     }
 
     let after = tokio::time::timeout(CASE_WITHIN, bystander.finish()).await;

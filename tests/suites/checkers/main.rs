@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_tests::alone::with_cluster;
-use conclave_workload::checks::{Demand, Verdict, judge};
+use conclave_workload::checks::{Demand, Verdict, verify_history};
 use conclave_workload::history::{Answer, Call, History, Operation, Outcome};
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
@@ -42,12 +42,12 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
         }
         let history = healthy_run(clients).await?;
         let demand = Demand::new(OPERATIONS);
-        let tally = judge(&history, &demand).settle("checkers", &history, &std::env::temp_dir())?;
+        let tally = verify_history(&history, &demand).settle("checkers", &history, &std::env::temp_dir())?;
         eprintln!("{tally}");
         for (what, falsify) in falsify::ALL {
             let mut falsified = history.clone();
             falsify(&mut falsified).with_context(|| format!("the run has nothing to falsify: {what}"))?;
-            let verdict = judge(&falsified, &demand);
+            let verdict = verify_history(&falsified, &demand);
             ensure!(matches!(verdict, Verdict::Violations(..)), "not caught: {what}");
         }
         let alarming = cluster.lock().await.panics();

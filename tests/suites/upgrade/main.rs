@@ -17,7 +17,7 @@ use conclave_tests::faults::on_site;
 use conclave_tests::node::report_skipped;
 use conclave_tests::site::{Layout, Site};
 use conclave_types::FeatureLevel;
-use conclave_workload::checks::{Demand, judge};
+use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::seed_of_run;
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
@@ -93,10 +93,10 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     .await?;
     tokio::time::sleep(MIXED_FOR).await;
     let history = workload.finish().await?;
-    let verdict = judge(&history, &Demand::new(HOSTS as u64 * OPERATIONS_A_STEP));
+    let verdict = verify_history(&history, &Demand::new(HOSTS as u64 * OPERATIONS_A_STEP));
     let tally = verdict.settle("upgrade", &history, &std::env::temp_dir())?;
     let mut evidence = Evidence::default();
-    evidence.fact("operations that were judged", tally.all());
+    evidence.fact("operations that were checked", tally.all());
     eprintln!("{}", evidence.report());
     Ok(())
 }

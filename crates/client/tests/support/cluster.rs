@@ -150,7 +150,7 @@ impl Cluster {
     }
 
     /// Returns the number of stored results that clients have not acknowledged.
-    pub fn kept_outcomes(&self) -> usize {
+    pub fn stored_outcomes(&self) -> usize {
         self.state.lock().sessions.values().map(|record| record.outcomes.len()).sum()
     }
 

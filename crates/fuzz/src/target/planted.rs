@@ -16,9 +16,9 @@ impl Target for Planted {
     }
 
     fn make(&self, random: &mut Random) -> Input {
-        let deaths = ["panic", "stack", "memory", "hang"];
+        let failures = ["panic", "stack", "memory", "hang"];
         let harmless = random.below(1_000) > 0;
-        let chosen = if harmless { "nothing" } else { random.one_of(&deaths) };
+        let chosen = if harmless { "nothing" } else { random.one_of(&failures) };
         Input::of(Bytes::from_static(chosen.as_bytes()))
     }
 

@@ -81,11 +81,11 @@ fn add_queues(figures: &mut Figures, QueueFigures { shard, tally, takers, backlo
         (&ITEMS_SENT, tally.sent),
         (&ITEMS_DELIVERED, tally.delivered),
         (&ITEMS_ACKED, tally.acked),
-        (&ITEMS_GIVEN_BACK, tally.nacked),
+        (&ITEMS_NACKED, tally.nacked),
         (&ITEMS_REJECTED, tally.rejected),
         (&LEASES_ENDED, tally.ended.leases),
-        (&ITEMS_EXPIRED, tally.ended.lives),
-        (&ITEMS_DEAD, tally.ended.deaths),
+        (&ITEMS_EXPIRED, tally.ended.expiries),
+        (&ITEMS_DEAD, tally.ended.dead_lettered),
         (&RECEIVERS_WAITING, takers.waiting),
         (&RECEIVERS_FULL, takers.full),
         (&DELIVERY_STREAMS, takers.streams),
@@ -125,7 +125,7 @@ mod tests {
         let engine = Some(EngineStatus { syncs: 24, wal_bytes: 25, families });
         let status =
             GetHostStatusResponse { shards, engine, store: 3, rebuilds: 7, ..GetHostStatusResponse::default() };
-        let ended = Endings { leases: 11, lives: 12, deaths: 13 };
+        let ended = Endings { leases: 11, expiries: 12, dead_lettered: 13 };
         let tally = Tally { sent: 5, delivered: 4, acked: 3, nacked: 2, rejected: 1, ended };
         let takers = ReceiverCounts { waiting: 6, full: 7, streams: 8 };
         let mut figures = Figures::default();

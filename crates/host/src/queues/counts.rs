@@ -73,10 +73,10 @@ impl Tally {
 
     /// Adds an entry's expired leases, expired items and dead-lettered items to the counts.
     pub fn count_ended(&mut self, ended: Endings) {
-        let Endings { leases, lives, deaths } = &mut self.ended;
+        let Endings { leases, expiries, dead_lettered } = &mut self.ended;
         *leases += ended.leases;
-        *lives += ended.lives;
-        *deaths += ended.deaths;
+        *expiries += ended.expiries;
+        *dead_lettered += ended.dead_lettered;
     }
 }
 
@@ -93,8 +93,8 @@ pub struct QueueCounts {
     nacked: AtomicU64,
     rejected: AtomicU64,
     leases_ended: AtomicU64,
-    lives_ended: AtomicU64,
-    deaths: AtomicU64,
+    expired: AtomicU64,
+    dead_lettered: AtomicU64,
 }
 
 impl QueueCounts {
@@ -107,8 +107,8 @@ impl QueueCounts {
             (&self.nacked, nacked),
             (&self.rejected, rejected),
             (&self.leases_ended, ended.leases),
-            (&self.lives_ended, ended.lives),
-            (&self.deaths, ended.deaths),
+            (&self.expired, ended.expiries),
+            (&self.dead_lettered, ended.dead_lettered),
         ];
         for (sum, more) in sums.into_iter().filter(|(_, more)| *more > 0) {
             sum.fetch_add(more, Ordering::Relaxed);
@@ -123,7 +123,11 @@ impl QueueCounts {
             acked: of(&self.acked),
             nacked: of(&self.nacked),
             rejected: of(&self.rejected),
-            ended: Endings { leases: of(&self.leases_ended), lives: of(&self.lives_ended), deaths: of(&self.deaths) },
+            ended: Endings {
+                leases: of(&self.leases_ended),
+                expiries: of(&self.expired),
+                dead_lettered: of(&self.dead_lettered),
+            },
         }
     }
 }

@@ -17,7 +17,7 @@ const SUFFIX: &str = ".dead";
 const MAX_NAME_BYTES: usize = 128;
 
 impl Queue {
-    #[expect(clippy::too_many_arguments, reason = "all that is known of a death")]
+    #[expect(clippy::too_many_arguments, reason = "they are the fields of a dead letter")]
     pub fn dead_letter(
         &mut self,
         state: &mut State<'_>,
@@ -30,7 +30,7 @@ impl Queue {
     ) -> Result<(), TableError> {
         self.remove(state, number, &item)?;
         self.header.totals.dead += 1;
-        state.endings.deaths += 1;
+        state.endings.dead_lettered += 1;
         let retention = dead_letters.header.settings.retention_ms;
         let dead = DeadLetter {
             queue: self.header.name.clone(),
@@ -43,7 +43,7 @@ impl Queue {
         };
         let letter = Item {
             revision,
-            expires: retention.map(|lives| state.clock().plus_ms(lives)),
+            expires: retention.map(|expiries| state.clock().plus_ms(expiries)),
             group: None,
             dead: Some(dead),
             ..item

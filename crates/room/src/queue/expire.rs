@@ -267,7 +267,7 @@ impl Queue {
             }
         }
         self.header.totals.expired += expired;
-        state.endings.lives += expired;
+        state.endings.expiries += expired;
         if let Some(at) = over.next {
             self.watch(state, QueueTimer::Expiry, at);
         }

@@ -271,7 +271,7 @@ fn choose(
                 queue.take_ready(state, &ready_item)?;
                 queue.remove(state, ready_item.number, over)?;
                 queue.header.totals.expired += 1;
-                state.endings.lives += 1;
+                state.endings.expiries += 1;
                 expired += 1;
                 if over.group.is_some() {
                     // The group's next item is now ready and may sort before the remaining items of this scan.

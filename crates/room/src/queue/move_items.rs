@@ -159,7 +159,7 @@ fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result
 impl Queue {
     /// Appends an item from another queue to this queue.
     fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
-        let kept_to = self.header.settings.retention_ms.map(|lives| state.clock().plus_ms(lives));
+        let kept_to = self.header.settings.retention_ms.map(|expiries| state.clock().plus_ms(expiries));
         // A moved item keeps its expiry time. A redriven dead letter gets a new expiry time.
         let (group, expires) = match item.dead {
             Some(dead) => (dead.group, kept_to),

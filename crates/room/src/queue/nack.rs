@@ -98,7 +98,7 @@ impl Queue {
             let item = self.item(state, number)?;
             if item.is_over(clock) {
                 self.header.totals.expired += 1;
-                state.endings.lives += 1;
+                state.endings.expiries += 1;
                 return self.remove(state, number, &item);
             }
             if may_dead_letter && let Some(dead_letters) = self.dead_letters(state, &item)? {
@@ -139,7 +139,7 @@ impl Queue {
             let item = self.item(state, number)?;
             if item.is_over(state.clock()) {
                 self.header.totals.expired += 1;
-                state.endings.lives += 1;
+                state.endings.expiries += 1;
                 return self.remove(state, number, &item);
             }
             priority = item.priority;

@@ -188,7 +188,7 @@ impl Queue {
             send_time: clock,
             revision,
             priority: options.priority,
-            expires: lives_ms.map(|lives| born.plus_ms(lives)),
+            expires: lives_ms.map(|expiries| born.plus_ms(expiries)),
             group: options.group,
             dead: None,
             item,

@@ -78,7 +78,7 @@ impl Queue {
             }
             self.remove(state, number, &item)?;
             self.header.totals.expired += 1;
-            state.endings.lives += 1;
+            state.endings.expiries += 1;
         }
         Ok(None)
     }

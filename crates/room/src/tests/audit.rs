@@ -72,12 +72,12 @@ pub(super) fn audit(tables: &MemoryTables) {
     }
     for (id, record) in &seen.sessions {
         if seen.active.contains_key(&id.0) {
-            assert_eq!(seen.kept.get(id).unwrap_or(&Vec::new()), &record.kept, "kept outcomes of {id:?}");
+            assert_eq!(seen.kept.get(id).unwrap_or(&Vec::new()), &record.kept, "stored outcomes of {id:?}");
         }
         assert!(record.acknowledged <= record.last);
     }
     let is_orphan = |id: &&(RoomUid, SessionId)| seen.active.contains_key(&id.0) && !seen.sessions.contains_key(*id);
-    assert_eq!(seen.kept.keys().find(is_orphan), None, "kept outcomes without a session");
+    assert_eq!(seen.kept.keys().find(is_orphan), None, "stored outcomes without a session");
 
     let mut owned: BTreeSet<(Timestamp, Vec<u8>)> = BTreeSet::new();
     let mut own = |deadline, due: Due| assert!(owned.insert((deadline, keys.due(deadline, &due))));

@@ -21,20 +21,20 @@ pub fn messages(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, done, post, unknown, value};
+    use super::super::builder::{HistoryBuilder, done, post, unknown, value};
     use super::*;
 
     #[test]
     fn missing_message_is_a_violation_unless_its_outcome_was_unknown() {
-        let story = || HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(1, 2), unknown());
-        assert!(messages(&story().log(&[(5, value(1, 1))]).end(), 0).is_empty());
-        assert!(messages(&story().log(&[(5, value(1, 1)), (7, value(1, 2))]).end(), 0).is_empty());
-        assert_eq!(messages(&story().log(&[]).end(), 0).len(), 1);
+        let builder = || HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(1, 2), unknown());
+        assert!(messages(&builder().log(&[(5, value(1, 1))]).end(), 0).is_empty());
+        assert!(messages(&builder().log(&[(5, value(1, 1)), (7, value(1, 2))]).end(), 0).is_empty());
+        assert_eq!(messages(&builder().log(&[]).end(), 0).len(), 1);
     }
 
     #[test]
     fn different_message_at_the_acknowledged_revision_is_a_violation() {
-        let story = HistoryBuilder::begin().then(post(1, 1), done(5)).log(&[(5, value(2, 1)), (6, value(1, 1))]);
-        assert_eq!(messages(&story.end(), 0).len(), 1);
+        let builder = HistoryBuilder::begin().then(post(1, 1), done(5)).log(&[(5, value(2, 1)), (6, value(1, 1))]);
+        assert_eq!(messages(&builder.end(), 0).len(), 1);
     }
 }

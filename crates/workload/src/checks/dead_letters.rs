@@ -147,18 +147,18 @@ fn check_failures(letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, MAX_ATTEMPTS, delivery, unknown, value};
+    use super::super::builder::{HistoryBuilder, MAX_ATTEMPTS, delivery, unknown, value};
     use super::*;
 
     fn delivered(attempts: u32) -> HistoryBuilder {
         let sent = HistoryBuilder::begin().send(1, 1, 1, 1);
-        (1..=attempts).fold(sent, |story, attempt| {
-            story.receive(value(1, 1), delivery(1, attempt), 1, u64::from(attempt) * 2).wait_ms(5_100)
+        (1..=attempts).fold(sent, |builder, attempt| {
+            builder.receive(value(1, 1), delivery(1, attempt), 1, u64::from(attempt) * 2).wait_ms(5_100)
         })
     }
 
-    fn dead(story: HistoryBuilder, attempts: u32, reason: DeadLetterReason) -> Vec<String> {
-        check(&story.dead(value(1, 1), delivery(1, attempts), reason, 9).end(), 0)
+    fn dead(builder: HistoryBuilder, attempts: u32, reason: DeadLetterReason) -> Vec<String> {
+        check(&builder.dead(value(1, 1), delivery(1, attempts), reason, 9).end(), 0)
     }
 
     /// Applies `change` to a valid dead letter whose leases expired, and returns the number of violations.

@@ -62,15 +62,15 @@ fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)>
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, nack, refused, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, nack, refused, send_of, unknown, value};
     use super::*;
     use crate::history::{AckResult, ItemOptions};
 
     const LATER: ItemOptions =
         ItemOptions { priority: 0, delay_ms: 6_000, group: None, named: true, again: false, large_bytes: None };
 
-    fn received(story: HistoryBuilder, attempt: u32) -> Vec<String> {
-        check(&story.receive(value(1, 1), delivery(1, attempt), 1, 9).end(), 0)
+    fn received(builder: HistoryBuilder, attempt: u32) -> Vec<String> {
+        check(&builder.receive(value(1, 1), delivery(1, attempt), 1, 9).end(), 0)
     }
 
     #[test]

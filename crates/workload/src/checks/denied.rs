@@ -36,7 +36,7 @@ fn was_there(history: &History, asked: &Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, post, push, refused};
+    use super::super::builder::{HistoryBuilder, delivery, done, post, push, refused};
     use super::*;
 
     #[test]

@@ -57,15 +57,15 @@ fn lacks(history: &History, room: usize, document: u16, copy: &DocumentCopy) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, done, push, unknown};
+    use super::super::builder::{HistoryBuilder, done, push, unknown};
     use super::*;
 
     #[test]
     fn equal_copies_with_all_acknowledged_tokens_are_valid() {
-        let story =
+        let builder =
             HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
-        let story = story.copy("[w2-1][w1-1]").copy("[w2-1][w1-1]");
-        assert_eq!(check(&story.end(), 0), Vec::<String>::new());
+        let builder = builder.copy("[w2-1][w1-1]").copy("[w2-1][w1-1]");
+        assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }
 
     #[test]

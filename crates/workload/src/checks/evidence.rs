@@ -128,9 +128,9 @@ impl Tally {
                 Outcome::Unknown { .. } => outcomes.unknown += 1,
             }
         }
-        for errand in &history.errands {
-            let outcomes = tally.operations.entry(errand.call.kind()).or_default();
-            match errand.told {
+        for rare_call in &history.rare_operations {
+            let outcomes = tally.operations.entry(rare_call.call.kind()).or_default();
+            match rare_call.told {
                 RareOutcome::Unknown(_) => outcomes.unknown += 1,
                 RareOutcome::Done | RareOutcome::Label(_) => outcomes.ok += 1,
                 _ => outcomes.refused += 1,
@@ -205,14 +205,14 @@ impl fmt::Display for Tally {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, post, unknown, value};
-    use super::super::{Verdict, judge};
+    use super::super::builder::{HistoryBuilder, delivery, done, post, unknown, value};
+    use super::super::{Verdict, verify_history};
     use super::*;
     use crate::history::{Fault, ItemOptions};
 
     #[test]
     fn empty_run_is_not_enough_evidence() {
-        let verdict = judge(&HistoryBuilder::begin().end(), &Demand::new(1));
+        let verdict = verify_history(&HistoryBuilder::begin().end(), &Demand::new(1));
         let Verdict::NotEnoughEvidence(_, missing) = verdict else { panic!("{verdict:?}") };
         assert!(missing.iter().any(|what| what.contains("push: 0 acknowledged")), "{missing:?}");
     }
@@ -223,9 +223,9 @@ mod tests {
         let sights = |history: &History, what: &str| missing(history).iter().any(|lacks| lacks.starts_with(what));
         let bare = HistoryBuilder::begin().end();
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let story = HistoryBuilder::begin().duplicate(named, value(1, 1), 1, 1);
-        let story = story.handed(7, value(1, 1), delivery(1, 1), 1, Some(2));
-        let full = story.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).end();
+        let builder = HistoryBuilder::begin().duplicate(named, value(1, 1), 1, 1);
+        let builder = builder.handed(7, value(1, 1), delivery(1, 1), 1, Some(2));
+        let full = builder.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).end();
         for what in Demand::OBSERVED_EVENTS {
             assert!(sights(&bare, what), "{what}");
             assert!(!sights(&full, what), "{what}");
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn violation_takes_precedence_over_missing_evidence() {
         let lost = HistoryBuilder::begin().then(post(1, 1), done(1)).end();
-        assert!(matches!(judge(&lost, &Demand::new(1_000)), Verdict::Violations(..)));
+        assert!(matches!(verify_history(&lost, &Demand::new(1_000)), Verdict::Violations(..)));
     }
 
     #[test]

@@ -30,7 +30,7 @@ fn difference(heard: &[LoggedMessage], log: &[LoggedMessage]) -> Option<String> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, value};
+    use super::super::builder::{HistoryBuilder, value};
     use super::*;
 
     fn log() -> [(u64, crate::history::Value); 3] {
@@ -39,8 +39,8 @@ mod tests {
 
     #[test]
     fn subscriber_with_the_whole_log_up_to_its_cursor_is_valid() {
-        let story = HistoryBuilder::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
-        assert_eq!(check(&story.end(), 0), Vec::<String>::new());
+        let builder = HistoryBuilder::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
+        assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }
 
     #[test]
@@ -53,8 +53,8 @@ mod tests {
             vec![first, second, third, (10, value(3, 3))],
             vec![first, (4, value(8, 8)), third],
         ] {
-            let story = HistoryBuilder::begin().log(&log()).follower(&told, 9);
-            assert_eq!(check(&story.end(), 0).len(), 1, "{told:?}");
+            let builder = HistoryBuilder::begin().log(&log()).follower(&told, 9);
+            assert_eq!(check(&builder.end(), 0).len(), 1, "{told:?}");
         }
         let mut history = HistoryBuilder::begin().log(&log()).follower(&log(), 9).end();
         history.transcripts[0].breaks.push("a gap".to_owned());

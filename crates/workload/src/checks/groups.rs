@@ -106,7 +106,7 @@ impl Item<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, send_of, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -119,8 +119,8 @@ mod tests {
         sent.receive(value(1, 1), delivery(1, 1), 1, 3)
     }
 
-    fn second(story: HistoryBuilder, revision: u64) -> HistoryBuilder {
-        story.receive(value(1, 2), delivery(2, 1), 2, revision)
+    fn second(builder: HistoryBuilder, revision: u64) -> HistoryBuilder {
+        builder.receive(value(1, 2), delivery(2, 1), 2, revision)
     }
 
     #[test]
@@ -161,11 +161,11 @@ mod tests {
 
     #[test]
     fn item_with_unknown_send_outcome_is_ordered_by_its_number() {
-        let story =
+        let builder =
             || HistoryBuilder::begin().then(send_of(GROUPED, value(1, 1)), unknown()).send_with(GROUPED, 1, 2, 2, 2);
-        let fine = second(story(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
+        let fine = second(builder(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         assert_eq!(check(&fine.end(), 0), Vec::<String>::new());
-        let overtaken = second(story(), 3).receive(value(1, 1), delivery(1, 1), 1, 4);
+        let overtaken = second(builder(), 3).receive(value(1, 1), delivery(1, 1), 1, 4);
         assert!(!check(&overtaken.end(), 0).is_empty());
     }
 }

@@ -174,7 +174,7 @@ impl<'a> Item<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, extend, nack, refused, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, extend, nack, refused, unknown, value};
     use super::*;
 
     /// Returns a history with one item under a 5 s lease.
@@ -182,15 +182,15 @@ mod tests {
         HistoryBuilder::begin().send(1, 1, 1, 1).receive(value(1, 1), delivery(1, 1), 1, 2)
     }
 
-    fn again(story: HistoryBuilder, attempt: u32, revision: u64) -> HistoryBuilder {
-        story.receive(value(1, 1), delivery(1, attempt), 1, revision)
+    fn again(builder: HistoryBuilder, attempt: u32, revision: u64) -> HistoryBuilder {
+        builder.receive(value(1, 1), delivery(1, attempt), 1, revision)
     }
 
     #[test]
     fn consecutive_leases_are_valid() {
-        let story = again(held().wait_ms(5_100), 2, 4).ack(delivery(1, 1), AckResult::Stale, 5);
-        let story = story.ack(delivery(1, 2), AckResult::Acked, 6);
-        assert_eq!(check(&story.end(), 0), Vec::<String>::new());
+        let builder = again(held().wait_ms(5_100), 2, 4).ack(delivery(1, 1), AckResult::Stale, 5);
+        let builder = builder.ack(delivery(1, 2), AckResult::Acked, 6);
+        assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }
 
     #[test]
@@ -202,8 +202,8 @@ mod tests {
 
     #[test]
     fn successful_ack_of_a_superseded_delivery_is_a_violation() {
-        let story = again(held().wait_ms(6_000), 2, 4).ack(delivery(1, 1), AckResult::Acked, 5);
-        assert_eq!(check(&story.end(), 0).len(), 1);
+        let builder = again(held().wait_ms(6_000), 2, 4).ack(delivery(1, 1), AckResult::Acked, 5);
+        assert_eq!(check(&builder.end(), 0).len(), 1);
     }
 
     #[test]
@@ -214,8 +214,8 @@ mod tests {
     }
 
     /// Adds a delivery through a newly opened stream of consumer 7.
-    fn by_stream(story: HistoryBuilder, attempt: u32, revision: Option<u64>) -> HistoryBuilder {
-        story.handed(7, value(1, 1), delivery(1, attempt), 1, revision)
+    fn by_stream(builder: HistoryBuilder, attempt: u32, revision: Option<u64>) -> HistoryBuilder {
+        builder.handed(7, value(1, 1), delivery(1, attempt), 1, revision)
     }
 
     #[test]
@@ -238,7 +238,7 @@ mod tests {
         let refused = held().then(nack(delivery(1, 1), None), refused("OVERLOADED"));
         assert_eq!(check(&again(refused, 2, 4).end(), 0).len(), 1);
         let after = again(nacked(), 2, 4).nack(delivery(1, 1), None, AckResult::Acked, 5);
-        assert_eq!(check(&after.end(), 0).len(), 1, "given back by who does not hold it");
+        assert_eq!(check(&after.end(), 0).len(), 1, "nacked by a consumer that does not hold it");
     }
 
     #[test]

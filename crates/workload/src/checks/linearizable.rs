@@ -66,20 +66,20 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, done, push, unknown};
+    use super::super::builder::{HistoryBuilder, done, push, unknown};
     use super::*;
 
     #[test]
     fn read_without_an_acknowledged_push_is_a_violation() {
-        let story = || HistoryBuilder::begin().then(push(1, 1), done(1)).describe("[w1-1]", 1);
-        assert!(check(&story().end(), 0).is_empty());
-        assert_eq!(check(&story().describe("", 1).end(), 0).len(), 1);
+        let builder = || HistoryBuilder::begin().then(push(1, 1), done(1)).describe("[w1-1]", 1);
+        assert!(check(&builder().end(), 0).is_empty());
+        assert_eq!(check(&builder().describe("", 1).end(), 0).len(), 1);
     }
 
     #[test]
     fn push_with_unknown_outcome_may_appear_late_but_must_then_stay() {
-        let story = || HistoryBuilder::begin().then(push(1, 1), unknown()).describe("", 1).describe("[w1-1]", 2);
-        assert!(check(&story().end(), 0).is_empty());
-        assert_eq!(check(&story().describe("", 3).end(), 0).len(), 1);
+        let builder = || HistoryBuilder::begin().then(push(1, 1), unknown()).describe("", 1).describe("[w1-1]", 2);
+        assert!(check(&builder().end(), 0).is_empty());
+        assert_eq!(check(&builder().describe("", 3).end(), 0).len(), 1);
     }
 }

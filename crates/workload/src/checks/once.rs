@@ -98,14 +98,14 @@ fn typed(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, post, push, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, done, post, push, send_of, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
     #[test]
     fn writes_that_take_effect_once_are_valid() {
         let again = Call::Post { value: value(1, 1), again: true };
-        let story = HistoryBuilder::begin()
+        let builder = HistoryBuilder::begin()
             .then(post(1, 1), done(1))
             .then(again, done(1))
             .send(2, 1, 1, 2)
@@ -114,7 +114,7 @@ mod tests {
             .then(push(3, 1), done(6))
             .log(&[(1, value(1, 1))])
             .copy("[w3-1]");
-        assert_eq!(check(&story.end(), 0), Vec::<String>::new());
+        assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }
 
     #[test]

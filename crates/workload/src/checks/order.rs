@@ -77,7 +77,7 @@ pub fn told(operation: &Operation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, done, post, unknown, value};
+    use super::super::builder::{HistoryBuilder, done, post, unknown, value};
     use super::*;
 
     #[test]
@@ -107,8 +107,8 @@ mod tests {
     #[test]
     fn retried_post_may_return_its_original_revision() {
         let again = Call::Post { value: value(1, 1), again: true };
-        let story = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
-        assert!(real_time(&story.end(), 0).is_empty());
+        let builder = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
+        assert!(real_time(&builder.end(), 0).is_empty());
     }
 
     #[test]

@@ -86,13 +86,13 @@ impl Asked {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, post, push, refused, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, done, post, push, refused, send_of, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
     #[test]
     fn data_from_acknowledged_or_unknown_writes_is_valid() {
-        let story = HistoryBuilder::begin()
+        let builder = HistoryBuilder::begin()
             .then(post(1, 1), done(1))
             .then(post(1, 2), unknown())
             .then(push(2, 1), unknown())
@@ -100,7 +100,7 @@ mod tests {
             .receive(value(3, 1), delivery(1, 1), 3, 4)
             .log(&[(1, value(1, 1)), (2, value(1, 2))])
             .copy("[w2-1]");
-        assert_eq!(check(&story.end(), 0), Vec::<String>::new());
+        assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }
 
     #[test]

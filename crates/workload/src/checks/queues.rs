@@ -157,7 +157,7 @@ impl<'a> Item<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, send_of, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn delivery_that_differs_from_the_send_is_a_violation() {
-        let acked = |story: HistoryBuilder| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0).end();
+        let acked = |builder: HistoryBuilder| builder.ack(delivery(1, 1), AckResult::Acked, 3).left(0).end();
         let other = sent().receive(value(2, 2), delivery(1, 1), 1, 2);
         assert_eq!(check(&acked(other), 0).len(), 1);
         let elsewhere = sent().receive(value(1, 1), delivery(1, 1), 7, 8);
@@ -213,7 +213,7 @@ mod tests {
     fn stream_deliveries_are_checked_like_received_ones() {
         let handed = |revision| sent().handed(7, value(1, 1), delivery(1, 1), 1, revision);
         assert_eq!(check(&handed(Some(2)).left(0).end(), 0).len(), 1, "gone without an acknowledgement");
-        let acked = |story: HistoryBuilder| story.ack(delivery(1, 1), AckResult::Acked, 3).left(0);
+        let acked = |builder: HistoryBuilder| builder.ack(delivery(1, 1), AckResult::Acked, 3).left(0);
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
@@ -224,8 +224,8 @@ mod tests {
 
     #[test]
     fn dead_lettered_item_does_not_count_as_lost() {
-        let dead = |story: HistoryBuilder| {
-            story.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).left(0)
+        let dead = |builder: HistoryBuilder| {
+            builder.dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 3).left(0)
         };
         assert_eq!(check(&dead(delivered()).end(), 0), Vec::<String>::new());
         assert_eq!(check(&dead(sent()).end(), 0), Vec::<String>::new(), "nobody heard of its deliveries");
@@ -241,7 +241,7 @@ mod tests {
         let known = delivered().ack(delivery(1, 1), AckResult::Acked, 3);
         let known = known.nack(delivery(1, 1), None, AckResult::AlreadyAcked, 4);
         assert_eq!(check(&known.left(0).end(), 0), Vec::<String>::new());
-        assert_eq!(check(&nacked().left(0).end(), 0).len(), 1, "given back is not acknowledged");
+        assert_eq!(check(&nacked().left(0).end(), 0).len(), 1, "nacked is not acknowledged");
     }
 
     #[test]

@@ -109,36 +109,36 @@ fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: 
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, push, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, done, push, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions, Outcome};
 
     #[test]
     fn document_read_must_contain_exactly_the_pushes_up_to_its_revision() {
-        let story =
+        let builder =
             || HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
-        assert!(check(&story().describe("[w1-1][w2-1]", 3).end(), 0).is_empty());
-        assert!(check(&story().describe("[w1-2][w1-1][w2-1]", 3).end(), 0).is_empty());
-        assert_eq!(check(&story().describe("[w1-1]", 3).end(), 0).len(), 1, "one is missing");
-        assert_eq!(check(&story().describe("[w1-1][w2-1]", 2).end(), 0).len(), 1, "one is there too early");
+        assert!(check(&builder().describe("[w1-1][w2-1]", 3).end(), 0).is_empty());
+        assert!(check(&builder().describe("[w1-2][w1-1][w2-1]", 3).end(), 0).is_empty());
+        assert_eq!(check(&builder().describe("[w1-1]", 3).end(), 0).len(), 1, "one is missing");
+        assert_eq!(check(&builder().describe("[w1-1][w2-1]", 2).end(), 0).len(), 1, "one is there too early");
     }
 
-    fn size(story: HistoryBuilder, size: u64) -> Vec<String> {
+    fn size(builder: HistoryBuilder, size: u64) -> Vec<String> {
         let counted = Outcome::Ok { revision: 99, answer: Answer::Counted { size } };
-        check(&story.then(Call::GetQueue { queue: 0 }, counted).end(), 0)
+        check(&builder.then(Call::GetQueue { queue: 0 }, counted).end(), 0)
     }
 
     #[test]
     fn queue_size_outside_the_possible_range_is_a_violation() {
-        let story = || {
+        let builder = || {
             let sent =
                 HistoryBuilder::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);
             sent.ack(delivery(1, 1), AckResult::Acked, 4)
         };
-        assert!(size(story(), 1).is_empty());
-        assert_eq!(size(story(), 0).len(), 1);
-        assert_eq!(size(story(), 2).len(), 1);
-        let doubtful = || story().ack_unknown(delivery(2, 1));
+        assert!(size(builder(), 1).is_empty());
+        assert_eq!(size(builder(), 0).len(), 1);
+        assert_eq!(size(builder(), 2).len(), 1);
+        let doubtful = || builder().ack_unknown(delivery(2, 1));
         assert!(size(doubtful(), 1).is_empty());
         assert!(size(doubtful(), 0).is_empty());
     }

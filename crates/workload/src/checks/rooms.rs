@@ -39,10 +39,13 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         return Vec::new();
     }
     let mut rooms: BTreeMap<u16, Vec<Timed<(RareCall, RareOutcome)>>> = BTreeMap::new();
-    for errand in &history.errands {
-        let Some(room) = room_of(errand) else { continue };
-        let timed =
-            Timed { invoked: errand.invoked, returned: errand.answered, operation: (errand.call, errand.told.clone()) };
+    for rare_call in &history.rare_operations {
+        let Some(room) = room_of(rare_call) else { continue };
+        let timed = Timed {
+            invoked: rare_call.invoked,
+            returned: rare_call.answered,
+            operation: (rare_call.call, rare_call.told.clone()),
+        };
         rooms.entry(room).or_default().push(timed);
     }
     let complaint = |(room, asked): (u16, Vec<Timed<_>>)| match wgl::order(Room(None), &asked) {
@@ -50,7 +53,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         Order::None { ordered } => {
             let next = asked.get(ordered).map(|timed| format!(", for example {:?}", timed.operation));
             Some(format!(
-                "errand room {room}: no order explains more than {ordered} of {} operations{}",
+                "temporary room {room}: no order explains more than {ordered} of {} operations{}",
                 asked.len(),
                 next.unwrap_or_default()
             ))
@@ -60,11 +63,11 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Returns the room that the operation reads or changes. `None` if it was rejected regardless of the room's state.
-fn room_of(errand: &RareOperation) -> Option<u16> {
-    if matches!(errand.told, RareOutcome::Refused(_)) {
+fn room_of(rare_call: &RareOperation) -> Option<u16> {
+    if matches!(rare_call.told, RareOutcome::Refused(_)) {
         return None;
     }
-    match errand.call {
+    match rare_call.call {
         RareCall::CreateRoom { room, .. }
         | RareCall::GetRoom { room }
         | RareCall::UpdateRoom { room, .. }
@@ -77,12 +80,18 @@ fn room_of(errand: &RareOperation) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn told(story: &[(RareCall, RareOutcome)]) -> Vec<String> {
+    fn told(builder: &[(RareCall, RareOutcome)]) -> Vec<String> {
         let mut history = History::new(0, vec!["room".to_owned()]);
-        for (at, (call, told)) in story.iter().enumerate() {
+        for (at, (call, told)) in builder.iter().enumerate() {
             let invoked = at as u64 * 10;
             let answered = (!matches!(told, RareOutcome::Unknown(_))).then_some(invoked + 5);
-            history.errands.push(RareOperation { actor: 0, invoked, answered, call: *call, told: told.clone() });
+            history.rare_operations.push(RareOperation {
+                actor: 0,
+                invoked,
+                answered,
+                call: *call,
+                told: told.clone(),
+            });
         }
         check(&history, 0)
     }
@@ -100,23 +109,26 @@ mod tests {
 
     #[test]
     fn reading_a_deleted_room_successfully_is_a_violation() {
-        let story = [(create(1), RareOutcome::Done), (GET, RareOutcome::Label(1)), (DELETE, RareOutcome::Done)];
-        assert!(told(&[&story[..], &[(GET, RareOutcome::Absent)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(GET, RareOutcome::Label(1))]].concat()).len(), 1);
+        let builder = [(create(1), RareOutcome::Done), (GET, RareOutcome::Label(1)), (DELETE, RareOutcome::Done)];
+        assert!(told(&[&builder[..], &[(GET, RareOutcome::Absent)]].concat()).is_empty());
+        assert_eq!(told(&[&builder[..], &[(GET, RareOutcome::Label(1))]].concat()).len(), 1);
     }
 
     #[test]
     fn only_one_of_two_updates_with_the_same_etag_may_succeed() {
-        let story = [(create(1), RareOutcome::Done), (update(2, 1), RareOutcome::Done)];
-        assert!(told(&[&story[..], &[(update(3, 1), RareOutcome::Mismatch)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(update(3, 1), RareOutcome::Done)]].concat()).len(), 1);
+        let builder = [(create(1), RareOutcome::Done), (update(2, 1), RareOutcome::Done)];
+        assert!(told(&[&builder[..], &[(update(3, 1), RareOutcome::Mismatch)]].concat()).is_empty());
+        assert_eq!(told(&[&builder[..], &[(update(3, 1), RareOutcome::Done)]].concat()).len(), 1);
     }
 
     #[test]
     fn delete_with_unknown_outcome_may_take_effect_late() {
         let unknown = || RareOutcome::Unknown("no answer in time".to_owned());
-        let story = [(create(1), RareOutcome::Done), (DELETE, unknown())];
-        assert!(told(&[&story[..], &[(GET, RareOutcome::Label(1)), (GET, RareOutcome::Absent)]].concat()).is_empty());
-        assert_eq!(told(&[&story[..], &[(GET, RareOutcome::Absent), (GET, RareOutcome::Label(1))]].concat()).len(), 1);
+        let builder = [(create(1), RareOutcome::Done), (DELETE, unknown())];
+        assert!(told(&[&builder[..], &[(GET, RareOutcome::Label(1)), (GET, RareOutcome::Absent)]].concat()).is_empty());
+        assert_eq!(
+            told(&[&builder[..], &[(GET, RareOutcome::Absent), (GET, RareOutcome::Label(1))]].concat()).len(),
+            1
+        );
     }
 }

@@ -38,7 +38,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{HistoryBuilder, delivery, done, nack, post, unknown};
+    use super::super::builder::{HistoryBuilder, delivery, done, nack, post, unknown};
     use super::*;
     use crate::history::{AckResult, Answer, Outcome};
 

@@ -114,19 +114,19 @@ impl Recorder {
         let told = RareOutcome::Unknown("no answer until the end".to_owned());
         let mut history = self.lock();
         let invoked = self.now();
-        history.errands.push(RareOperation { actor, invoked, answered: None, call, told });
-        Open(history.errands.len() - 1)
+        history.rare_operations.push(RareOperation { actor, invoked, answered: None, call, told });
+        Open(history.rare_operations.len() - 1)
     }
 
     /// Records the outcome of one of the less frequent operations.
     pub fn answer_rare(&self, open: Open, told: RareOutcome) {
         let mut history = self.lock();
         let now = self.now();
-        let errand = &mut history.errands[open.0];
+        let rare_call = &mut history.rare_operations[open.0];
         if !matches!(told, RareOutcome::Unknown(_)) {
-            errand.answered = Some(now);
+            rare_call.answered = Some(now);
         }
-        errand.told = told;
+        rare_call.told = told;
     }
 
     /// Returns the number of acknowledged writes to a room. Suites wait on it before and after injecting a fault.

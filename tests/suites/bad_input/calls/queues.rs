@@ -85,7 +85,7 @@ pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
         ("cancel without the scope", "queues.send", cancel(QUEUE, 1)),
         ("receive without the scope", "queues.receive", Body::ReceiveItems(receive(QUEUE))),
         ("acknowledge without the scope", "queues.receive", Body::AckDeliveries(ack(QUEUE, &[(1, 1)]))),
-        ("give back without the scope", "queues.receive", Body::NackDeliveries(nack(QUEUE, &[(1, 1)]))),
+        ("nack without the scope", "queues.receive", Body::NackDeliveries(nack(QUEUE, &[(1, 1)]))),
         ("extend without the scope", "queues.receive", Body::ExtendLeases(extend(QUEUE, &[(1, 1)]))),
         ("purge without the scope", "queues.receive", purge(QUEUE, 1)),
         ("look at items without the scope", "queues.receive", Body::ListItems(look(QUEUE))),
@@ -116,7 +116,7 @@ fn missing() -> Vec<Mistake> {
     let rows = [
         ("update an unknown queue", update(NOTHING, QueueSettings::default())),
         ("delete an unknown queue", delete(NOTHING)),
-        ("give back in an unknown queue", Body::NackDeliveries(nack(NOTHING, &[(1, 1)]))),
+        ("nack in an unknown queue", Body::NackDeliveries(nack(NOTHING, &[(1, 1)]))),
         ("extend in an unknown queue", Body::ExtendLeases(extend(NOTHING, &[(1, 1)]))),
         ("cancel in an unknown queue", cancel(NOTHING, 1)),
         ("move from an unknown queue", move_items(NOTHING, QUEUE)),
@@ -130,7 +130,7 @@ fn missing() -> Vec<Mistake> {
         ("a created queue's bad name", create(BAD_NAME, QueueSettings::default())),
         ("an updated queue's bad name", update(BAD_NAME, QueueSettings::default())),
         ("a deleted queue's bad name", delete(BAD_NAME)),
-        ("give back in a queue with a bad name", Body::NackDeliveries(nack(BAD_NAME, &[(1, 1)]))),
+        ("nack in a queue with a bad name", Body::NackDeliveries(nack(BAD_NAME, &[(1, 1)]))),
         ("extend in a queue with a bad name", Body::ExtendLeases(extend(BAD_NAME, &[(1, 1)]))),
         ("cancel in a queue with a bad name", cancel(BAD_NAME, 1)),
         ("move from a queue with a bad name", move_items(BAD_NAME, QUEUE)),
@@ -151,7 +151,7 @@ fn forged() -> Vec<Mistake> {
     ids.into_iter()
         .flat_map(|ids| {
             [
-                ("a forged delivery to give back", Body::NackDeliveries(nack(QUEUE, ids)), unknown(0)),
+                ("a forged delivery to nack", Body::NackDeliveries(nack(QUEUE, ids)), unknown(0)),
                 ("a forged delivery to extend", Body::ExtendLeases(extend(QUEUE, ids)), unknown(0)),
                 ("a forged delivery to reject", reject(nack(QUEUE, ids)), unknown(0)),
             ]
@@ -232,8 +232,8 @@ fn settling() -> Vec<Mistake> {
         ("a reason of 257 bytes", Body::NackDeliveries(said), too_large("reason", 256, 257)),
         ("a dead letter that waits", reject(waiting), invalid("delay")),
         ("a dead letter that nobody tried", reject(untried), invalid("release")),
-        ("nothing to give back", Body::NackDeliveries(of(&[])), invalid("deliveries")),
-        ("129 to give back", Body::NackDeliveries(of(&many)), too_large("deliveries", batch, batch + 1)),
+        ("nothing to nack", Body::NackDeliveries(of(&[])), invalid("deliveries")),
+        ("129 to nack", Body::NackDeliveries(of(&many)), too_large("deliveries", batch, batch + 1)),
         ("nothing to extend", Body::ExtendLeases(extend(QUEUE, &[])), invalid("deliveries")),
         ("129 to extend", Body::ExtendLeases(extend(QUEUE, &many)), too_large("deliveries", batch, batch + 1)),
         ("a lease of what is taken", Body::ReceiveItems(taken), invalid("lease")),
@@ -271,7 +271,7 @@ fn settings() -> Vec<Mistake> {
         }
     }
     let none = QueueSettings::default;
-    let buried = |queue: &str| QueueSettings { dead_letter_queue: Some(queue.into()), ..none() };
+    let dead_letters_to = |queue: &str| QueueSettings { dead_letter_queue: Some(queue.into()), ..none() };
     let others = [
         ("no lease", QueueSettings { lease: seconds(0), ..none() }, "lease"),
         ("1,001 attempts", QueueSettings { max_attempts: Some(1_001), ..none() }, "max_attempts"),
@@ -298,8 +298,12 @@ fn settings() -> Vec<Mistake> {
         others.into_iter().map(|(name, settings, field)| (name, settings, invalid(&format!("settings.{field}")))),
     );
     told.extend([
-        ("dead letters in a queue with a slash", buried("a/b"), bad_name("settings.dead_letter_queue")),
-        ("dead letters in a queue of 129 bytes", buried(&"q".repeat(129)), bad_name("settings.dead_letter_queue")),
+        ("dead letters in a queue with a slash", dead_letters_to("a/b"), bad_name("settings.dead_letter_queue")),
+        (
+            "dead letters in a queue of 129 bytes",
+            dead_letters_to(&"q".repeat(129)),
+            bad_name("settings.dead_letter_queue"),
+        ),
     ]);
     let mut all: Vec<Mistake> = told
         .into_iter()
@@ -310,8 +314,8 @@ fn settings() -> Vec<Mistake> {
     let itself = || invalid("settings.dead_letter_queue");
     let paused = QueueSettings { state: Some(State::Paused.into()), ..none() };
     all.extend([
-        ("a new queue's dead letters in itself", create(NOTHING, buried("nothing")), itself()),
-        ("a queue's dead letters in itself", update(QUEUE, buried("jobs")), itself()),
+        ("a new queue's dead letters in itself", create(NOTHING, dead_letters_to("nothing")), itself()),
+        ("a queue's dead letters in itself", update(QUEUE, dead_letters_to("jobs")), itself()),
         ("a queue made again", create(QUEUE, paused), refused(Code::AlreadyExists, Reason::QueueExists)),
     ]);
     all

@@ -23,8 +23,8 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
     all.extend([
         answers(place, "a move to another room", frame(1, move_items(QUEUE, THERE)), other_room()),
         answers(place, "a move out of another room", frame(1, move_items(THERE, QUEUE)), other_room()),
-        answers(place, "giving back in another room", frame(1, nacked()), other_room()),
-        ends(place, "giving back without a sequence", vec![frame(0, nacked())], invalid("sequence")),
+        answers(place, "nack in another room", frame(1, nacked()), other_room()),
+        ends(place, "nack without a sequence", vec![frame(0, nacked())], invalid("sequence")),
     ]);
     all
 }

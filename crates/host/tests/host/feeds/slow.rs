@@ -27,7 +27,7 @@ async fn slow_subscriber_gets_every_event_once_and_blocks_no_other_client() {
     let author = tokio::spawn(async move { author.post_many(1..=MANY, BODY_BYTES).await });
     let (mut log, mut room) = (Vec::new(), Vec::new());
     take_all(&mut quick, MANY as usize, &mut log, &mut room).await;
-    let posted = timeout(PATIENCE, author).await.expect("the author is held up").unwrap();
+    let posted = timeout(PATIENCE, author).await.expect("the author is blocked").unwrap();
     assert!(log == posted && room == posted, "{}", differences(&log, &room, &posted));
 
     let (mut log, mut room) = (Vec::new(), Vec::new());

@@ -61,7 +61,7 @@ async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
         ada.nack(nack(&taken)).await.unwrap();
     }
     let work = ada.take_one("ada").await;
-    assert_eq!(bodies(&work), ["work"], "the rest is not held up");
+    assert_eq!(bodies(&work), ["work"], "the rest is not blocked");
     for attempt in 1..=20 {
         let dead = ada.receive(up_to(grave, 10)).await.unwrap();
         assert_eq!((ids(&dead), bodies(&dead)), (vec![(1, attempt)], vec!["poison"]));
@@ -154,14 +154,16 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     let own = || Queues::Only(["jobs".parse().unwrap()].into());
     let rights = Rights { queues: QueueRights { send: own(), receive: own(), list: true }, ..Rights::default() };
     let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
-    let buried = |queue: &str| v1::QueueSettings { dead_letter_queue: Some(queue.into()), ..default_settings() };
-    assert_eq!(refusal(guest.update_queue(JOBS, buried("other")).await), ErrorReason::ScopeMissing);
+    let dead_letters_to =
+        |queue: &str| v1::QueueSettings { dead_letter_queue: Some(queue.into()), ..default_settings() };
+    assert_eq!(refusal(guest.update_queue(JOBS, dead_letters_to("other")).await), ErrorReason::ScopeMissing);
     let mut session = guest.begin("lab").await.unwrap();
-    let update = v1::UpdateQueueRequest { name: JOBS.into(), settings: Some(buried("other")), ..Default::default() };
+    let update =
+        v1::UpdateQueueRequest { name: JOBS.into(), settings: Some(dead_letters_to("other")), ..Default::default() };
     session.ask(1, Asked::UpdateQueue(update));
     assert_eq!(session.refused(1).await, ErrorReason::ScopeMissing);
     assert_eq!(refusal(guest.move_items(JOBS, OTHER).await), ErrorReason::ScopeMissing);
-    guest.update_queue(JOBS, v1::QueueSettings { max_attempts: Some(1), ..buried("") }).await.unwrap();
+    guest.update_queue(JOBS, v1::QueueSettings { max_attempts: Some(1), ..dead_letters_to("") }).await.unwrap();
     // The queue's default dead-letter queue works without permission to send to it.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     let taken = guest.take_one("guest").await;

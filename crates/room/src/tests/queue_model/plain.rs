@@ -219,7 +219,7 @@ impl Model {
                 Settlement::Extend(ms) => {
                     let item = self.queues.get_mut(name).unwrap().items.get_mut(&number).unwrap();
                     let Place::Leased { deadline, lease_ms, .. } = &mut item.place else {
-                        panic!("judged to be leased")
+                        panic!("the item should be leased")
                     };
                     (*deadline, *lease_ms) = (now + ms, *ms);
                 }

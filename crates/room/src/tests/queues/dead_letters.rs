@@ -38,7 +38,7 @@ fn item_is_dead_lettered_after_max_attempts() {
     let before = shard.revision();
     let applied = shard.entry(vec![advance(512).into()]);
     audit(&shard.tables);
-    assert_eq!(applied.endings, Endings { leases: 1, lives: 0, deaths: 1 });
+    assert_eq!(applied.endings, Endings { leases: 1, expiries: 0, dead_lettered: 1 });
     assert_eq!(wakes(applied.effects.clone()), ["jobs.dead"]);
     let told = changes(applied.effects);
     let sizes = |name: &str, ready| ChangeKind::QueueChanged { queue: name.parse().unwrap(), ready, leased: 0 };
@@ -169,7 +169,7 @@ fn long_queue_name_is_truncated_to_fit_the_dead_letter_suffix() {
     shard.run(on(&own, lease(1)));
     let rejected = on(&own, reject(&[(1, 1)]));
     shard.run(rejected);
-    assert_eq!(shard.places(&own), (1, 0, 0, 0), "a queue does not bury in itself");
+    assert_eq!(shard.places(&own), (1, 0, 0, 0), "a queue does not dead-letter into itself");
 
     let split = format!("{}é{}", "q".repeat(122), "q".repeat(4));
     shard.run(on(&split, send(&["a"])));
@@ -188,13 +188,13 @@ fn dead_letter_is_not_dead_lettered_again() {
     shard.run(on("jobs.dead", configure(attempts(2))));
     for attempt in 1..=5 {
         assert_eq!(ids(&leased(shard.run(on("jobs.dead", lease(1))))), [(1, attempt)]);
-        let given_back = if attempt % 2 == 0 { nack(&[(1, attempt)], None) } else { reject(&[(1, attempt)]) };
-        assert_eq!(results(shard.run(on("jobs.dead", given_back))), [DeliveryResult::Done]);
+        let nacking = if attempt % 2 == 0 { nack(&[(1, attempt)], None) } else { reject(&[(1, attempt)]) };
+        assert_eq!(results(shard.run(on("jobs.dead", nacking))), [DeliveryResult::Done]);
         audit(&shard.tables);
     }
     assert_eq!(shard.view("jobs.dead").totals.dead, 0);
     let letter = letters(&mut shard, "jobs.dead").remove(0);
-    assert_eq!((letter.1.attempts, letter.1.queue, letter.0.priority), (1, queue(), 3), "the story of its death stays");
+    assert_eq!((letter.1.attempts, letter.1.queue, letter.0.priority), (1, queue(), 3), "its dead-letter record stays");
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn dead_letters_expire_by_the_retention_of_the_dead_letter_queue() {
     audit(&shard.tables);
     shard.wait(499);
     shard.advance();
-    assert_eq!(shard.places("jobs.dead"), (1, 0, 0, 0), "its own time to live ended with its death");
+    assert_eq!(shard.places("jobs.dead"), (1, 0, 0, 0), "its own time to live ended when it was dead-lettered");
     shard.wait(1);
     shard.advance();
     assert_eq!(shard.places("jobs.dead"), (0, 0, 0, 0));

@@ -260,8 +260,8 @@ fn released_delivery_does_not_count_as_an_attempt() {
     shard.run(send_each(&[("plain", priority(0)), ("special", priority(3))]));
     for attempt in 1..=5 {
         assert_eq!(ids(&shard.lease(9)), [(2, attempt), (1, attempt)], "each delivery has its own number");
-        let given_back = results(shard.run(release(&[(1, attempt), (2, attempt)], None)));
-        assert_eq!(given_back, [DeliveryResult::Done; 2]);
+        let nacking = results(shard.run(release(&[(1, attempt), (2, attempt)], None)));
+        assert_eq!(nacking, [DeliveryResult::Done; 2]);
         assert_eq!(shard.sizes(), (2, 0), "it does not wait");
         assert_eq!(results(shard.run(ack(&[(1, attempt)]))), [DeliveryResult::Stale]);
         audit(&shard.tables);

@@ -46,7 +46,7 @@ fn items_of_a_higher_priority_go_first() {
     shard.run(send_with(&["late, but higher"], || priority(1)));
     assert_eq!(ids(&shard.lease(1)), [(5, 1)]);
     shard.run(nack(&[(3, 1), (4, 1)], None));
-    assert_eq!(ids(&shard.lease(9)), [(4, 2), (3, 2), (1, 1)], "given back, an item keeps its priority");
+    assert_eq!(ids(&shard.lease(9)), [(4, 2), (3, 2), (1, 1)], "nacked, an item keeps its priority");
     audit(&shard.tables);
 }
 

@@ -174,8 +174,7 @@ fn timer_work_stops_at_the_byte_limit() {
 
 #[test]
 fn leased_item_does_not_expire_until_it_is_settled() {
-    for (given_back, is_acked) in
-        [(ack(&[(1, 1)]), true), (nack(&[(1, 1)], Some(50)), false), (reject(&[(1, 1)]), false)]
+    for (nacking, is_acked) in [(ack(&[(1, 1)]), true), (nack(&[(1, 1)], Some(50)), false), (reject(&[(1, 1)]), false)]
     {
         let mut shard = Shard::with_room();
         shard.run(send_with(&["a"], || ttl(100)));
@@ -184,7 +183,7 @@ fn leased_item_does_not_expire_until_it_is_settled() {
         shard.advance();
         assert_eq!(shard.sizes(), (0, 1), "its receiver may still be done with it");
         audit(&shard.tables);
-        assert_eq!(results(shard.run(given_back)), [Done]);
+        assert_eq!(results(shard.run(nacking)), [Done]);
         assert_eq!(shard.places("jobs"), (0, 0, 0, 0));
         let totals = shard.view("jobs").totals;
         assert_eq!((totals.acked, totals.expired, totals.dead), (is_acked.into(), (!is_acked).into(), 0));
@@ -199,7 +198,7 @@ fn item_past_its_time_to_live_is_deleted_when_its_lease_expires() {
     shard.lease(1);
     shard.wait(30_001);
     let endings = shard.entry(vec![advance(512).into(), advance(512).into()]).endings;
-    assert_eq!(endings, Endings { leases: 1, lives: 1, deaths: 0 });
+    assert_eq!(endings, Endings { leases: 1, expiries: 1, dead_lettered: 0 });
     assert_eq!(shard.entry(vec![advance(512).into()]).endings, Endings::default(), "each counts once");
     assert_eq!(shard.places("jobs"), (0, 0, 0, 0));
     let totals = shard.view("jobs").totals;

@@ -66,7 +66,7 @@ async fn poison_among_good_items(place: &Fixture) -> Result<()> {
     let dead = format!("{queue}.dead");
     let list = ListItemsRequest { parent: dead, ..Default::default() };
     let dead = place.client.list_items(list).await?.items;
-    let stories: BTreeMap<_, _> = dead
+    let histories: BTreeMap<_, _> = dead
         .iter()
         .filter_map(|item| {
             let (content, letter) = (item.content.as_ref()?, item.dead_letter.as_ref()?);
@@ -77,7 +77,7 @@ async fn poison_among_good_items(place: &Fixture) -> Result<()> {
     let poison = (Reason::TooManyAttempts, vec![(Failed::Nacked, "it does not agree with me"); 3]);
     let useless = (Reason::Rejected, vec![(Failed::Rejected, "no use")]);
     let expected = BTreeMap::from([("poison".into(), poison), ("useless".into(), useless)]);
-    ensure!(stories == expected, "{stories:?}");
+    ensure!(histories == expected, "{histories:?}");
     Ok(())
 }
 

@@ -325,9 +325,9 @@ async fn token_for_two_clusters(place: &Fixture) -> Result<()> {
 /// The gateway and the host both just close a connection that sends invalid HTTP.
 async fn bytes_that_are_no_http(place: &Fixture) -> Result<()> {
     for address in [&place.gateway_address, &place.host_address] {
-        let noise: Vec<u8> = (0..4_096_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+        let garbage: Vec<u8> = (0..4_096_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for bytes in
-            [noise.as_slice(), b"GET / HTTP/1.1\r\nhost: here\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nmore"]
+            [garbage.as_slice(), b"GET / HTTP/1.1\r\nhost: here\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nmore"]
         {
             let mut stream = TcpStream::connect(address).await?;
             stream.write_all(bytes).await?;
