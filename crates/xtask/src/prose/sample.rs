@@ -39,12 +39,16 @@ pub fn run(root: &Path, arguments: &[String]) -> Result<ExitCode> {
 fn sentences(source: &Source) -> Vec<Item> {
     let mut items = Vec::new();
     for passage in source.passages() {
-        let sentences = passage.text.split_inclusive(". ").map(str::trim);
-        items.extend(sentences.filter(|text| text.split(' ').count() >= MIN_SENTENCE_WORDS).map(|text| Item {
-            location: format!("{}:{}", source.path, passage.line),
-            text: text.to_owned(),
-            context: passage.context.clone(),
-        }));
+        let mut previous = "";
+        for text in passage.text.split_inclusive(". ").map(str::trim) {
+            // Readers never meet a sentence without the one before it, to which its pronouns may refer.
+            let before = std::mem::replace(&mut previous, text);
+            let after = if before.is_empty() { String::new() } else { format!("\n    follows: {before}") };
+            if text.split(' ').count() >= MIN_SENTENCE_WORDS {
+                let location = format!("{}:{}", source.path, passage.line);
+                items.push(Item { location, text: text.to_owned(), context: passage.context.clone() + &after });
+            }
+        }
     }
     items
 }
