@@ -65,7 +65,7 @@ struct Collecting<'a> {
 }
 
 impl Visitor for Collecting<'_> {
-    /// Treats an unstorable block like any other. [`accept`](crate::accept) checks it later.
+    /// Treats an unstorable block like any other. [`accept`](crate::accept()) checks it later.
     fn flawed(&mut self, block: &Block, _: UpdateError) -> Result<(), UpdateError> {
         self.block(block)
     }

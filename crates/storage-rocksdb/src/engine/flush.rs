@@ -2,7 +2,7 @@
 //!
 //! A flush covers the memtables of all column families and the number of their last WAL record, so the SST files always
 //! hold a prefix of the writes. Each new WAL segment starts a flush. Writers never wait for it: RocksDB's write stalls
-//! are disabled, and the host throttles clients by [`RocksEngine::pressure`] instead.
+//! are disabled, and the host throttles clients by `pressure` instead.
 
 use std::ffi::CStr;
 use std::time::{Duration, Instant};
