@@ -32,11 +32,17 @@ pub struct MemoryEngine {
     damage: Arc<Damage>,
     /// Simulated write pressure, in percent.
     pressure: AtomicU32,
+    live_scans: AtomicU32,
 }
 
 impl Default for MemoryEngine {
     fn default() -> Self {
-        MemoryEngine { store: Mutex::default(), damage: Damage::unattended(), pressure: AtomicU32::new(0) }
+        MemoryEngine {
+            store: Mutex::default(),
+            damage: Damage::unattended(),
+            pressure: AtomicU32::new(0),
+            live_scans: AtomicU32::new(0),
+        }
     }
 }
 
@@ -64,6 +70,11 @@ impl MemoryEngine {
         self.pressure.store(percent, Ordering::Relaxed);
     }
 
+    /// Returns the number of scans that did not use a snapshot.
+    pub fn live_scans(&self) -> u32 {
+        self.live_scans.load(Ordering::Relaxed)
+    }
+
     /// Batches written since the last `sync`.
     pub fn unsynced_batches(&self) -> usize {
         let store = self.store.lock();
@@ -71,6 +82,7 @@ impl MemoryEngine {
     }
 
     fn scan_from(&self, family: Family, range: KeyRange, direction: Direction) -> Pairs<'_> {
+        self.live_scans.fetch_add(1, Ordering::Relaxed);
         let mut store = self.store.lock();
         let mut scan = Scan::new(self, store.newest(), family, range, direction);
         scan.copy_chunk(&store);

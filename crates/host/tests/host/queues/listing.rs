@@ -28,24 +28,20 @@ fn body(item: &v1::QueueItem) -> &str {
     std::str::from_utf8(&item.content.as_ref().expect("an item has content").body).expect("text")
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn items_are_listed_without_error_while_they_are_acknowledged() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
-    let work = async {
-        for _ in 0..100 {
-            // An item with a priority has its own record, which a listing reads after it has found the item's number.
-            ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }; 100])).await.unwrap();
-            let held = ada.receive(by("worker", up_to(JOBS, 100))).await.unwrap();
-            ada.ack_all(&held).await;
+/// In the live store, an acknowledgement could remove an item between the scan that finds it and the read of its record.
+#[tokio::test]
+async fn items_are_listed_from_a_snapshot() {
+    let (cluster, ada) = with_queue(default_settings()).await;
+    ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
+    // Background tasks scan too, so one listing without a scan of the live store is the proof.
+    for _ in 0..100 {
+        let before = cluster.engine(0).live_scans();
+        assert_eq!(pages(&ada, ItemState::Ready, 10).await.concat().len(), 1);
+        if cluster.engine(0).live_scans() == before {
+            return;
         }
-    };
-    let list = async || loop {
-        pages(&ada, ItemState::Leased, 100).await;
-    };
-    tokio::select! {
-        () = work => {}
-        _ = futures::future::join_all((0..4).map(|_| list())) => {}
     }
+    panic!("every listing scanned the live store");
 }
 
 #[tokio::test]
