@@ -214,8 +214,10 @@ fn lease_that_hits_its_limit_of_expired_items_wakes_consumers_to_retry() {
 #[test]
 fn lease_reads_only_the_items_it_delivers() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("low", priority(0)), ("high", priority(1)), ("high too", priority(1))]));
+    // With priority 0, the item would be stored in a pack and have no record to delete.
+    shard.run(send_each(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
     let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
+    assert!(crate::TableReads::get(&shard.tables, &low).unwrap().is_some(), "the item has its own record");
     shard.tables.write(vec![(low, None)]);
     assert_eq!(ids(&shard.lease(2)), [(2, 1), (3, 1)]);
 }
