@@ -1,8 +1,8 @@
 //! Estimates the cluster's time, which a host uses to check whether signed claims are still valid.
 //!
 //! A host must keep serving when one wall clock jumps by hours. The estimate is therefore the median of its own clock
-//! and all recently reported host clocks, each advanced by the monotonic clock. With an even number of clocks, both
-//! middle values are accepted.
+//! and the recently reported clocks of the other hosts. Each report is advanced by the monotonic time that has passed
+//! since. With an even number of clocks there are two middle values, and both are accepted.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ impl ClusterTime {
         ClusterTime { own, hosts }
     }
 
-    /// True if this host knows the clocks of a majority of `hosts`, counting its own. Otherwise no claim is rejected
-    /// for its time, because an isolated host cannot tell whether its own clock is the wrong one.
+    /// True if this host knows the clocks of a majority of `hosts`, counting its own. Without such a majority, the host
+    /// cannot tell whether its own clock is the wrong one. It then does not check the validity period of signed claims.
     pub fn has_clock_majority(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }

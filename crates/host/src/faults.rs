@@ -38,8 +38,8 @@ pub fn inbound(status: &Status) -> Fault {
     }
 }
 
-/// True if the error means that this leader cannot serve, rather than that the request is bad. The stream then ends,
-/// and the gateway retries the frame elsewhere.
+/// True if the error means that this leader cannot serve, rather than that the request is bad. The session stream then
+/// ends, and the gateway retries the frame elsewhere.
 pub fn ends_stream(fault: &Fault) -> bool {
     matches!(
         fault.reason,

@@ -3,15 +3,15 @@
 //! This crate holds all room logic that needs an async runtime. `conclave-room` decides what a command does, and
 //! `conclave-raft` replicates it. This crate must not depend on a particular storage engine, and spawns no threads.
 //!
-//! [`api`] receives calls and session frames, and passes each to the module for its kind of data. A write then goes
-//! through the [`shard`]: the proposer adds it to a log entry, the state machine applies it, and the outcome returns
-//! the same way. [`node`] wires all parts together.
+//! [`api`] receives calls and session frames, and passes each to the module for its kind of data, such as documents or
+//! queues. A write then goes through the [`shard`]: the proposer adds it to a log entry, the state machine applies it,
+//! and the outcome returns the same way. [`node`] wires all parts together.
 
 pub mod node;
 
 mod api;
 
-// One module for each kind of data.
+// One module for each kind of data that a room holds.
 mod documents;
 mod events;
 mod presence;
@@ -22,7 +22,7 @@ mod shard;
 
 mod maintenance;
 
-// Used by all of the above.
+// Helper modules that all modules above use.
 mod cluster_time;
 mod faults;
 mod fields;

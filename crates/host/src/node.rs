@@ -1,8 +1,9 @@
 //! Starts and stops one host: its store, its Raft groups, its cluster membership, and the listener for peers and
 //! gateways.
 //!
-//! Crash safety: a replica is recorded durably before its group opens, so a restart finds every group that may have
-//! voted. Recorded groups open without waiting for the metadata group.
+//! Crash safety: the host writes a durable record of each replica before it opens the replica's Raft group. After a
+//! restart it therefore finds every group in which it may have voted. It opens these groups without waiting for the
+//! metadata group.
 
 pub(crate) mod admin;
 mod metrics;
@@ -48,8 +49,8 @@ use shards::{ReportedHostClocks, ShardKeeper};
 
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
-/// HTTP/2 flow-control windows, sized so that one slow stream does not block the others and a connection buffers
-/// little. A stream sends a window update each time half of its window is free again.
+/// Sizes of the HTTP/2 flow-control windows. They are chosen so that one slow stream does not block the others, and so
+/// that a connection buffers little. A stream sends a window update each time half of its window is free again.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
@@ -216,8 +217,8 @@ impl Host {
         }
     }
 
-    /// Transfers shard leaderships in rounds until only untransferable ones remain, because an election may return a
-    /// leadership to this host.
+    /// Transfers this host's shard leaderships to other hosts, until only those remain that cannot be transferred.
+    /// Works in rounds, because an election may return a leadership to this host.
     async fn drain_shards(&self) {
         let kept = Mutex::new(BTreeSet::new());
         loop {
@@ -247,12 +248,14 @@ impl Host {
     pub async fn stop(self) {
         self.keep.cancel();
         self.serve.cancel();
-        // Wait for the keeper first, or it would reopen the replicas stopped below. It exits by itself or has panicked.
+        // First wait for the task that opens replicas, or it would reopen those that are stopped below. The wait ends,
+        // because that task has been told to exit or has already panicked.
         let _ = self.keeper.await;
         let shards: Vec<_> = std::mem::take(&mut *self.serving.shards.write()).into_values().collect();
         stream::iter(shards).for_each_concurrent(STOP_AT_ONCE, |shard| async move { shard.stop().await }).await;
         self.cluster.shutdown().await;
-        // Stop the metadata replica only now, because the cluster task could have opened one until it shut down.
+        // Stop the metadata replica only after the cluster task has shut down, because that task may open the replica
+        // at any time while it runs.
         if let Some(meta) = self.cluster.meta_group().cloned() {
             meta.shutdown().await;
         }

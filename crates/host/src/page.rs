@@ -5,8 +5,8 @@ use prost::Message;
 
 /// Resources of one page: at most the requested number, and at most [`MAX_PAGE_BYTES`].
 ///
-/// For rooms and participants, which may each have kilobytes of labels. A thousand queues, documents or versions always fit
-/// into one message.
+/// Used for lists of rooms and participants, which may each have kilobytes of labels. Other lists need no byte limit: a
+/// thousand queues, documents or versions always fit into one message.
 pub struct Page<R> {
     pub resources: Vec<R>,
     size: usize,

@@ -64,7 +64,7 @@ struct Rooms {
 struct NamedRoom {
     name: RoomName,
     presence: RoomPresence,
-    /// Time of this room's entry in `deadlines`.
+    /// Time at which this room next has work to do, as recorded in `deadlines`.
     next: Option<Timestamp>,
 }
 
@@ -302,7 +302,8 @@ impl Presence {
             };
             tokio::select! {
                 () = self.due.notified() => {}
-                // Shard time may run slower than the timer; after an early wake-up the loop simply waits again.
+                // The shard's clock may run slower than this timer. If the timer fires before the deadline, the loop
+                // simply waits again.
                 () = reached => {}
             }
         }

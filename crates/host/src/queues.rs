@@ -1,7 +1,7 @@
-//! Queues on a shard's leader: admission of requests, reads, and the delivery of items to consumers.
+//! Queues on a shard's leader: validation of requests, reads, and the delivery of items to consumers.
 //!
-//! [`receive`] serves one call, [`consume`] a stream. Both check the [`availability`], propose a lease, and wait among the
-//! [`waiters`] when no item is ready.
+//! [`receive`] serves one call, [`consume`] a stream. Both check the [`availability`] of items and propose a lease.
+//! When no item is ready, they join the queue's wait list in [`waiters`].
 
 pub mod admission;
 pub mod availability;

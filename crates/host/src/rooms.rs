@@ -107,7 +107,8 @@ pub fn etag_of(room: RoomUid, revision: u64) -> String {
 }
 
 /// Parses an etag into the expected revision; an empty etag matches any. An etag of an earlier room with the same name
-/// is treated as outdated. Apply reports the mismatch, because only apply knows whether the request is a retry.
+/// yields a revision that never matches. The mismatch is reported by the state machine rather than here, because only
+/// the state machine knows whether the request is a retry.
 pub fn etag(room: RoomUid, etag: &str) -> Result<Option<u64>, Fault> {
     if etag.is_empty() {
         return Ok(None);

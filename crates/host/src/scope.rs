@@ -35,7 +35,8 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
     }
 }
 
-/// Checks a scope for rooms themselves. A caller without it does not learn whether the room exists.
+/// Checks the permissions to read, write or list rooms; accepts any other scope. Called before the room is looked up,
+/// so that a caller without the permission does not learn whether the room exists.
 pub fn check_before_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     match scope {
         Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),

@@ -32,7 +32,8 @@ impl Secrets {
         Ok(SessionId(bytes))
     }
 
-    /// Generates an id that replaces an unknown session. It keeps the old id's prefix; see [`line()`].
+    /// Generates the id of a new session that replaces one that the host does not know. The new id keeps the old id's
+    /// prefix; see [`line()`].
     pub fn next_session(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session()?;
         next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);

@@ -57,8 +57,8 @@ impl Serving {
         Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shards.len() as u16)
     }
 
-    /// Returns a shard that is hosted here. A shard serves no requests until the table marks it active, because until
-    /// then a replica that lost its disk could initialize the group again.
+    /// Returns a shard that is hosted here. Fails until the cluster table marks the shard as active. Before that, a
+    /// replica that lost its disk could initialize the Raft group a second time, so it is not safe to serve requests.
     pub fn shard(&self, id: ShardId) -> Result<Arc<Shard>, Fault> {
         let state = self.table.borrow().as_ref().and_then(|table| table.shard(id)).map(|shard| shard.state);
         match state {

@@ -173,7 +173,8 @@ impl Shard {
     /// Returns the shard's queue metrics: item counts from its time as leader, and current receivers.
     pub fn queue_figures(&self) -> QueueFigures {
         let takers = self.signals.leading.read().as_deref().map(LeaderState::takers);
-        // Reads one record. A read error is ignored here; requests that need the table will report it.
+        // Read the shard's item counts, which are one stored record. A read error is ignored here; requests that need
+        // the table will report it.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
@@ -228,7 +229,8 @@ impl Shard {
         }
     }
 
-    /// Finds a room by name. Reports "not found" only after a read barrier, because a deposed leader may be stale.
+    /// Finds a room by name. Confirms leadership with a read barrier before it reports "not found", because a deposed
+    /// leader may not know the newest rooms.
     pub async fn find_room(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<RoomUid, Fault> {
         if let Some(room) = self.look_up(slot, project, name)? {
             return Ok(room);
@@ -281,8 +283,9 @@ impl Shard {
         self.group.clone().shutdown().await;
     }
 
-    /// Transfers leadership away, before any entry is timestamped, if this node's wall clock is far from its peers'.
-    /// Returns true on success. If the transfer fails, this node leads anyway, with its start time clamped.
+    /// Transfers leadership away if this node's wall clock is far from its peers'. Called before the new leader
+    /// timestamps any entry. Returns true on success. If the transfer fails, this node leads anyway, and starts its
+    /// clock close to the voters' median.
     async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
         // Ignore a read error here; `begin` logs it.
         let applied = self.applied_clock().unwrap_or_default();
@@ -335,8 +338,9 @@ const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Creates and drops the shard's leader state as its Raft group gains and loses leadership.
 ///
-/// A refused entry makes the proposer end the leader state, although the group may still lead in the same term. The
-/// state is then recreated; otherwise the shard would refuse all requests until the next election.
+/// When Raft refuses an entry, the proposer ends the leader state, although this replica may still be leader in the
+/// same term. This task then recreates the state. Otherwise the shard would refuse all requests until the next
+/// election.
 async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
     let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
     loop {

@@ -66,7 +66,7 @@ impl Workers {
         &self.paged_json_cache
     }
 
-    /// Runs work on encoded bytes that does not load a document.
+    /// Runs work on encoded updates on the worker pool. The work must not load a Yjs document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
         run(&self.requests, 1, self.blocking, work).await
     }
@@ -82,8 +82,8 @@ impl Workers {
     }
 }
 
-/// Runs `work` once permits are free. If this future is dropped, the work still finishes and holds its permits until
-/// then.
+/// Runs `work` once it has acquired `places` permits of the semaphore. If this future is dropped after the work has
+/// started, the work still runs to its end and holds the permits until then.
 async fn run<T: Send + 'static>(
     semaphore: &Arc<Semaphore>,
     places: u32,

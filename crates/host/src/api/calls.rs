@@ -25,7 +25,8 @@ pub struct PublicApi {
     pub serving: Arc<Serving>,
 }
 
-/// A unary method. Those that work in an existing room implement [`Handler`] instead.
+/// Implementation of a unary method. Methods that act in an existing room implement [`Handler`] instead, which provides
+/// this trait.
 pub trait Unary: Call {
     fn serve(self, serving: &Serving, claims: Claims) -> impl Future<Output = Result<Self::Response, Fault>> + Send;
 }

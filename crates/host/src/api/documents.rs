@@ -28,7 +28,8 @@ impl Handler for v1::PushUpdateRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // A retry gets its original response, even if the document that it created has since been deleted.
+        // Detect a retry, so that it is not refused as a stale copy of a deleted document. A retry must get its
+        // original response, even if the document that it created has since been deleted.
         let is_repeated = self.create.is_none()
             && match ctx.frame {
                 Some(frame) => frame.is_repeated,
@@ -67,7 +68,8 @@ impl Handler for v1::PatchDocumentRequest {
     }
 }
 
-/// Admits a document edit from a client that has no CRDT library. `response` receives the revision after the edit.
+/// Validates a document edit from a client that has no CRDT library, and builds its operation. `response` receives the
+/// revision after the edit.
 async fn admit_change<R: Handler>(
     ctx: &Context,
     path: DocumentPath,
@@ -139,7 +141,8 @@ impl Handler for v1::RestoreDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // A restore may need several operations and proposes them itself, so it cannot be a session frame.
+        // A restore may consist of several operations, so it proposes them itself instead of returning one to propose.
+        // For that reason it is available only as a unary call, not as a session frame.
         let response = documents::restore(&ctx.shard, &ctx.leading, &ctx.claims, ctx.room, path, self).await?;
         Ok(Admitted::Done(response))
     }
@@ -185,7 +188,8 @@ impl Handler for v1::SendAwarenessRequest {
         if self.payload.len() > MAX_AWARENESS_BYTES {
             return Err(Fault::too_large("payload", MAX_AWARENESS_BYTES, self.payload.len()));
         }
-        // Run as a read, so that it is ordered after earlier frames, which may create the document.
+        // Run this as a read, so that it starts only after the session's earlier frames are answered. One of them may
+        // create the document.
         read(ctx, |ctx| async move {
             let sender = &ctx.claims.participant;
             let document = documents::open(&ctx.shard, &ctx.leading, ctx.room, &path, false, sender).await?;

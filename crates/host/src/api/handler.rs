@@ -15,7 +15,8 @@ use crate::faults::{self, Fault};
 use crate::presence::LeaseGuard;
 use crate::scope;
 
-/// A method with one response, implemented for its request. It serves the unary call and the session frame.
+/// Handler of an API method that has a single response, implemented on the method's request type. The same handler
+/// serves the request as a unary call and as a session frame.
 pub trait Handler: Call {
     /// The kind of resource in field 1 of the request.
     type Target: Target;
@@ -31,9 +32,9 @@ pub trait Handler: Call {
     }
 }
 
-/// A method that answers with a stream of events, implemented for its request.
+/// Handler of an API method that responds with a stream of events, implemented on the method's request type.
 pub trait StreamHandler: Call {
-    /// The kind of resource in field 1 of the request.
+    /// The kind of resource that the request's first protobuf field names.
     type Target: Target;
 
     /// Checks the fields of the request and returns the feed to open. `stream` is the gateway's name for the stream.
@@ -45,7 +46,7 @@ pub type Admission<R> = Result<Admitted<<R as Call>::Response>, Fault>;
 /// Turns the outcome of a write into its response. Also called for a refusal.
 pub type Reply<T> = Box<dyn FnOnce(&Context, Outcome) -> Result<T, Fault> + Send>;
 
-/// The work that a request leads to. `T` is its response.
+/// The work to do for a validated request. `T` is the type of its response.
 #[expect(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each write")]
 pub enum Admitted<T> {
     /// An operation to propose.
@@ -75,7 +76,7 @@ impl Opening {
     }
 }
 
-/// Admits a write: `operation` is proposed, and `reply` converts its outcome into the response.
+/// Accepts a request as a write: `operation` is proposed, and `reply` converts its outcome into the response.
 pub fn write<T>(
     operation: impl Into<Operation>,
     reply: impl FnOnce(&Context, Outcome) -> Result<T, Fault> + Send + 'static,
@@ -83,7 +84,7 @@ pub fn write<T>(
     Ok(Admitted::Write(operation.into(), Box::new(reply)))
 }
 
-/// Admits a read. `work` gets a copy of the context, because it may run later.
+/// Accepts a request as a read that `work` performs. `work` gets a copy of the context, because it may run later.
 pub fn read<T, F>(ctx: &Context, work: impl FnOnce(Context) -> F) -> Result<Admitted<T>, Fault>
 where
     F: Future<Output = Result<T, Fault>> + Send + 'static,
@@ -99,14 +100,15 @@ pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(Room
 
 /// Checks the feature level and the scope that the method's options name.
 pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result<(), Fault> {
-    // Gateways check this too, but an older gateway passes on frames that it does not know.
+    // Gateways check the feature level too, but an older gateway forwards frames of methods that it does not know,
+    // without any check.
     if method.feature_level > FeatureLevel::FIRST && method.feature_level > ctx.shard.feature_level() {
         return Err(Fault::not_yet_available(method, &[]));
     }
     scope::check(&ctx.claims, method.scope, target.resource())
 }
 
-/// Authorizes and admits a unary call or a session frame.
+/// Authorizes and validates a unary call or a session frame, and returns the work to do for it.
 pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> Admission<R> {
     authorize(ctx, &R::METHOD, &target)?;
     request.admit(ctx, target).await

@@ -72,7 +72,8 @@ impl Handler for v1::SendItemsRequest {
     }
 }
 
-/// Returns the response to a send. Sessions also call it for sends that they do not decode.
+/// Converts the outcome of a send into its response. Sessions also call this for send frames that they propose without
+/// decoding them.
 pub fn sent(outcome: Outcome) -> Result<v1::SendItemsResponse, Fault> {
     match outcome {
         Outcome::Sent { first_item, revision, duplicates } => {
@@ -87,7 +88,8 @@ impl Handler for v1::ReceiveItemsRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let is_repeated = ctx.frame.is_some_and(|frame| frame.is_repeated);
-        // The first attempt may have removed items that never reached the client; a retry would lose more.
+        // Do not repeat an at-most-once receive. Its first attempt may have removed items that never reached the
+        // client, and a retry would lose more.
         if is_repeated && self.take {
             return Ok(Admitted::OutcomeUnknown);
         }
@@ -107,7 +109,8 @@ fn receiver(ctx: &Context, request: &v1::ReceiveItemsRequest) -> Result<Receiver
     Ok(match fields::request_id(&request.request_id)? {
         Some(request_id) => Receiver::Request { participant, request_id },
         None if request.consumer.is_empty() => Receiver::Unnamed,
-        // The deliveries belong to the consumer, also on a stream.
+        // With a consumer name and no request id, the deliveries belong to that consumer. A delivery stream under the
+        // same name also gets them.
         None => Receiver::Consumer { participant },
     })
 }

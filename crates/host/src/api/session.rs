@@ -1,19 +1,21 @@
 //! Serves a client's session stream in a room.
 //!
-//! Frames are processed in order. Durable frames are validated, batched while more are ready, and proposed together;
-//! their outcomes are answered in order. Reads are answered in frame order, queue receives when they complete. A failed
-//! proposal ends the whole stream, not just the frame: the gateway attaches to the new leader and resends every
-//! unanswered frame. Stored results make those retries safe.
+//! Frames are processed in order. Durable frames (writes) are validated, batched while more are ready, and proposed
+//! together; their outcomes are answered in order. Reads are answered in frame order, queue receives when they
+//! complete. A failed proposal ends the whole stream, not just the frame: the gateway attaches to the new leader and
+//! resends every unanswered frame. A resent frame that was already applied is answered from its stored result and not
+//! applied again.
 //!
 //! Subscription events are interleaved with replies as fast as the client reads them. Before a reply with revision r is
-//! sent, all events up to r are sent for every live subscription, including those that were live on the previous host.
-//! Changes are published before their outcomes are answered, so these events are available when the reply is.
+//! sent, all events up to r are sent for every live (caught-up) subscription. This includes subscriptions that were
+//! live on the session's previous host. The leader publishes a command's events before it returns the command's
+//! outcome, so these events are available by the time the reply is.
 //!
 //! Limits, and the effect of reaching them:
 //! - unanswered frames: the stream is not read;
 //! - unacknowledged durable frames: further ones are refused;
 //! - subscriptions: further ones are refused;
-//! - event frames waiting for the client: feeds are not polled.
+//! - event frames waiting for the client: no further events are fetched.
 
 mod admission;
 mod attach;
@@ -77,10 +79,11 @@ pub struct Session {
     pending_replies: PendingReplies,
     receives: FuturesUnordered<ReceiveFuture>,
     subscriptions: Subscriptions,
-    /// Subscriptions that a gateway is resuming. They get no reply.
+    /// Subscriptions that are being reopened after a gateway resumed the session. They get no reply.
     reopening: FuturesUnordered<OpeningFuture>,
     window: Window,
-    /// Cache of the last send without options: the queue's name in the request, and the parsed name.
+    /// The queue of the last send whose items had no options: its name as in the request, and the parsed name. Cached
+    /// so that the next send to this queue need not parse the name.
     sent_to: Option<(Bytes, QueueName)>,
     /// Commands of durable frames that are validated but not yet queued for proposal.
     gathered: Vec<Command>,
@@ -140,13 +143,15 @@ impl Session {
         let end = self.serve(&mut inbound).await;
         self.ctx.leading.streams.leave(self.at.session, self.at.attachment, || {
             if end.is_ok() {
-                // The client left explicitly. A disconnected client may return, so it stays until its lease expires.
+                // The client left explicitly, so remove its participant now. After a mere disconnect the client may
+                // return, and its participant stays until the lease expires.
                 self.ctx.leading.presence.session_left(self.at.session);
                 self.ctx.leading.awareness.session_left(self.at.session);
             }
         });
         if !matches!(end, Err(End::Fault(_))) {
-            // If the client is still alive, it resumes the session, which revokes the disconnect.
+            // Record that the clients of this session's delivery streams disconnected. If the client is still alive, it
+            // resumes the session, which cancels that record.
             let streams = std::mem::take(&mut self.subscriptions).into_deliveries();
             self.ctx.shard.spawn(async move {
                 for deliveries in streams {
@@ -177,7 +182,8 @@ impl Session {
             tokio::select! {
                 biased;
                 fault = self.termination.over() => return Err(fault.into()),
-                // Checked even while frames are not read: no item may be leased to a disconnected client.
+                // Notice a disconnect even while no frames are read, so that a waiting receive leases no item to a
+                // client that is gone.
                 () = self.outbound.closed() => return Err(End::Client),
                 answers = self.pending_replies.next() => match answers {
                     Ok(answers) => self.answer(answers).await?,
@@ -192,7 +198,8 @@ impl Session {
                 },
                 () = reached(paused_until), if paused_until.is_some() => self.paused_until = None,
                 () = wake.notified(), if !self.subscriptions.is_pending() => self.subscriptions.woken(),
-                // The permit is released at once; the next iteration acquires it again.
+                // Only wait until an event frame can be queued. The permit is dropped at once, and the next iteration
+                // acquires it again to send the event.
                 _ = self.outbound.place(), if self.subscriptions.is_pending() && !sent_events => {}
                 () = tokio::task::consume_budget(), if sent_events => {}
             }
@@ -253,7 +260,7 @@ impl Session {
                 self.receives.push(self.run_receive(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
-            // Sent as a status body, because returning this fault as an error would end the stream.
+            // Send this error as an ordinary reply that contains a status. Passing it as `Err` would end the stream.
             Ok(Admitted::OutcomeUnknown) => {
                 self.known(sequence, Ok(Body::Status(Fault::outcome_unknown().into()))).await?
             }
@@ -341,7 +348,7 @@ impl Session {
         self.gathered_bytes += bytes;
     }
 
-    /// Queues a reply that is already known, after the frames gathered so far.
+    /// Queues a reply that needs no further work. It is sent after the replies to all earlier frames.
     async fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         self.queue_gathered().await?;
         self.pending_replies.known(sequence, result);
@@ -431,7 +438,8 @@ impl Session {
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
             let mut result = receive.await;
-            // A receive that returns no items is effectively a read and needs the same barrier: see `read_then_wait_for_events`.
+            // A receive that returns no items has written nothing, so it needs a read barrier like any other read.
+            // `read_then_wait_for_events` explains why.
             if has_followed
                 && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await

@@ -1,10 +1,11 @@
-//! Admits pushed updates: validates the encoding, compares the clocks, and records the update as in flight.
+//! Checks a pushed update before it is proposed: validates its encoding, compares its clocks with the document's, and
+//! records it as in flight.
 //!
 //! Every update is validated before it reaches the log, because every replica and every reader of the document merges
 //! it. The input is untrusted, so large updates are validated on the worker pool.
 //!
-//! A refusal based on stored state is sent only after a read barrier and a second check. A deposed leader may be stale,
-//! and a wrong refusal would make the client discard content.
+//! A refusal that depends on stored state is sent only after a read barrier and a second check. Without the barrier, a
+//! deposed leader could refuse a valid update because its own state is outdated. The client would then discard content.
 
 use std::sync::Arc;
 
@@ -26,7 +27,8 @@ use crate::shard::{Shard, broken};
 const INLINE_BYTES: usize = 2 << 10;
 
 impl Documents {
-    /// Validates an update and records it as in flight. A small, applicable update is admitted without yielding.
+    /// Validates an update and records it as in flight. A small update that the document can accept is handled without
+    /// yielding.
     ///
     /// `create` controls whether a missing document is created. By default it is, unless the update is a copy of a
     /// document that was deleted or renamed from this path.
@@ -113,7 +115,8 @@ struct StoredPath<'a> {
 impl StoredPath<'_> {
     /// True if the update would recreate a document that was deleted or renamed from this path.
     fn would_recreate_document(&self, update: &UpdateClocks) -> Result<bool, TableError> {
-        // Only an update whose clocks start at 0 can create a document. Most updates start later.
+        // An update can create a document only if it starts at clock 0 for each of its Yjs clients. Most updates do
+        // not, and need no further check.
         if update.added.iter().any(|added| added.from > 0) || self.document()?.is_some() {
             return Ok(false);
         }
@@ -146,8 +149,8 @@ impl Stored for StoredPath<'_> {
     }
 }
 
-/// Guard for an update in flight. If it is dropped before the outcome is known, the document's state vector is reloaded
-/// once no update is in flight.
+/// Guard for an update that is proposed but not yet applied. Dropping it before the outcome is known discards the
+/// leader's cached state vector of the document. The vector is reloaded once no update is in flight.
 #[derive(Debug)]
 #[must_use = "dropping it says that the outcome is not known"]
 pub struct InFlightUpdate {

@@ -1,8 +1,8 @@
 //! Tracks the admitted vector: the state vector that a document will have once all proposed updates are applied.
 //!
-//! A client sends its next update before the previous one is acknowledged, so updates are compared with the stored
-//! clocks plus those of the updates in flight. The vector only keeps updates that apply would refuse out of the log;
-//! apply makes the final decision.
+//! A client sends its next update before the previous one is acknowledged. Each update is therefore compared with the
+//! stored clocks plus those of the updates in flight. This check only keeps useless updates out of the log. The state
+//! machine makes the final decision when it applies an update.
 //!
 //! ```text
 //! Unknown -- used while nothing is in flight: read from the tables --> Known
@@ -12,18 +12,20 @@
 //! While the vector is unknown and updates are in flight, every update is proposed. Once none is in flight, the vector
 //! is reloaded from the tables.
 //!
-//! Invariant: a known vector is no lower than the stored vector will be once all updates that it admitted are applied.
+//! Invariant: while the vector is known, each of its clocks is at least what the stored clock will be after all
+//! accepted updates are applied.
 
 use std::collections::HashMap;
 
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES};
 use conclave_types::{DocumentNumber, Fit, UpdateClocks, YjsClient};
 
-/// Maximum number of client clocks cached per document. Above it the cache is cleared, which costs reads and disables
-/// early refusals while updates are in flight. Few clients write to a document at the same time.
+/// Maximum number of Yjs client clocks cached per document; usually only a few clients write at the same time. Above
+/// the limit the cache is cleared, and clocks must be read from storage again. Until no update is in flight, updates
+/// are then proposed without checking their clocks.
 const MAX_CLOCKS: usize = 256;
-/// Bytes by which deleting updates may exceed the document size limit until document compaction frees space: two
-/// updates of maximum size.
+/// Number of bytes by which a document may exceed its size limit through updates that only delete content. Such updates
+/// take space until the next document compaction. The allowance fits two updates of maximum size.
 const MAX_DELETION_BYTES: u64 = 2 * MAX_UPDATE_BYTES as u64;
 
 /// Read access to the stored state of the document at one path.
@@ -38,10 +40,10 @@ pub trait Stored {
     fn bytes(&self, document: DocumentNumber) -> Result<u64, Self::Error>;
 }
 
-/// Result of the admission check for an update.
+/// Result of the leader's check whether an update may be proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The update is admitted and now counts as in flight.
+    /// The update may be proposed, and now counts as in flight.
     Propose,
     /// The update depends on content that is neither stored nor in flight.
     Gap,
@@ -49,7 +51,8 @@ pub enum Verdict {
     TooLarge { bytes: u64 },
 }
 
-/// The admitted state vector and in-flight counters of one document path.
+/// State of one document path on the leader: its state vector including proposed updates, and the number and size of
+/// the updates in flight.
 #[derive(Debug, Default)]
 pub struct Admitted {
     known: Option<Known>,
@@ -99,8 +102,9 @@ impl Admitted {
         Ok(Verdict::Propose)
     }
 
-    /// True if a full document may accept the update, because it inserts no new content. A deleting update is stored
-    /// and must fit in the deletion allowance; an update that is already known is not stored.
+    /// True if a document at its size limit may still accept the update. The update must insert no new content. If it
+    /// deletes content, it is stored, so the document must stay within the extra bytes allowed for deletions. Otherwise
+    /// it is a duplicate and is not stored.
     fn is_allowed_when_full<S: Stored>(
         &mut self,
         update: &UpdateClocks,
@@ -119,7 +123,8 @@ impl Admitted {
         Ok(!update.deletes || all_bytes <= MAX_DOCUMENT_BYTES + MAX_DELETION_BYTES)
     }
 
-    /// Refreshes the vector from the tables. The caller must know that they contain all acknowledged updates.
+    /// Updates the cached state vector from the stored tables. The caller must ensure that the tables contain all
+    /// acknowledged updates, for example with a read barrier.
     pub fn refresh<S: Stored>(&mut self, stored: &S) -> Result<(), S::Error> {
         if self.in_flight == 0 {
             self.known = Some(Known::read(stored)?);
@@ -155,7 +160,7 @@ impl Admitted {
         self.known = None;
     }
 
-    /// Invalidates the vector because the path's document was replaced or deleted.
+    /// Discards the cached state vector. Called when the document at this path was replaced or deleted.
     pub fn forget(&mut self) {
         self.known = None;
     }
@@ -173,7 +178,8 @@ impl Known {
         Ok(Known { document, clocks: HashMap::new(), stored_bytes })
     }
 
-    /// Returns a client's clock, reading it from storage on first use. Cached clocks include the admitted updates.
+    /// Returns a Yjs client's clock, reading it from storage on first use. A cached clock also covers the updates that
+    /// were accepted but not yet applied.
     fn clock<S: Stored>(&mut self, client: YjsClient, stored: &S) -> Result<u64, S::Error> {
         if let Some(clock) = self.clocks.get(&client) {
             return Ok(*clock);
@@ -358,7 +364,8 @@ mod tests {
             check_update(&mut admitted, &insertion, &tables),
             Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 }
         );
-        // The same holds while the admitted vector is unknown.
+        // A failed proposal discards the cached state vector. The full document must still accept and refuse the same
+        // updates.
         admitted.failed(10);
         for update in [&deletion, &answer, &adds(1, 0, 9)] {
             assert_eq!(check_update(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");

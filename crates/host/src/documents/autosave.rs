@@ -69,7 +69,8 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
     }
 }
 
-/// True if no update was pushed since the newest version. Apply checks this too; checking here avoids a log entry.
+/// True if no update was pushed since the newest version. The state machine checks this too; checking here avoids a
+/// needless log entry.
 fn is_saved(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
     let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))

@@ -1,10 +1,10 @@
-//! Distributes Yjs awareness, such as cursor positions in a document. The leader keeps each source's latest payload in
-//! memory, never on disk, for clients that open the document later.
+//! Distributes Yjs awareness, such as cursor positions in a document. The leader keeps the latest payload of each
+//! sender, called a source, for clients that open the document later. Payloads are kept in memory, never on disk.
 //!
-//! A source is a session, which distinguishes two windows of one participant, or the participant of a unary call. A
-//! session's awareness is removed when the session ends cleanly. A broken stream removes nothing, because the session
-//! may resume; if it does not, its awareness expires. After a rename, awareness sent earlier keeps the document's old
-//! path.
+//! In a session the source is the session, so two editor windows of one participant are separate sources. In a unary
+//! call the source is the participant. A session's awareness is removed when the session ends cleanly. A broken stream
+//! removes nothing, because the session may resume; if it does not, its awareness expires. After a document is renamed,
+//! awareness that was sent earlier still names the old path.
 //!
 //! Events are published under the lock, so that viewers see each source's payloads in order.
 
@@ -200,7 +200,8 @@ fn source_number(session: Option<SessionId>, participant: &ParticipantName) -> u
     match session {
         Some(session) => session_number(session),
         None => {
-            // The hash needs to be stable only on this leader, because awareness is kept only in its memory.
+            // The hash need not be the same on other hosts or in other releases, because awareness exists only in this
+            // leader's memory.
             let mut hasher = DefaultHasher::new();
             participant.as_str().hash(&mut hasher);
             hasher.finish()

@@ -1,12 +1,12 @@
 //! Applies edits from clients that have no CRDT library: the leader generates the Yjs update for them.
 //!
-//! The leader uses a random Yjs client id per document and leadership, and makes one change per document at a time,
-//! because a client's clock must never identify two different updates. If the outcome of a change is unknown, its
-//! client id is not used again.
+//! In Yjs, a client id and clock must never identify two different updates. The leader therefore picks a new random
+//! client id for each document and period of leadership, and makes one change per document at a time. If the outcome of
+//! a change is unknown, its client id is not used again.
 //!
-//! A client id is used for one document only. The room recognizes copies of former documents by the clients that wrote
-//! to them ([`conclave_room::read::is_copy_of_former_document`]). If two documents shared a client, an old copy of one
-//! would count as a copy of the other.
+//! A client id is used for one document only. The room recognizes copies of deleted or renamed documents by the clients
+//! that wrote to them ([`conclave_room::read::is_copy_of_former_document`]). If two documents shared a client, an old
+//! copy of one would count as a copy of the other.
 
 use std::sync::Arc;
 
@@ -96,8 +96,8 @@ fn update(whole: &DocumentReader, client: YjsClient, change: &Change) -> Result<
     })
 }
 
-/// Returns the Yjs client id for editing this document. Picks a new random id if the path's last id belonged to another
-/// document. Ids have 32 bits, as in Yjs.
+/// Returns the Yjs client id with which the leader edits this document. Picks a new random id if the id last used at
+/// this path was for another document. Ids have 32 bits, as in Yjs.
 pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<YjsClient, Fault> {
     if let Some(known) = writer.as_ref().filter(|known| known.document == document) {
         return Ok(known.client);

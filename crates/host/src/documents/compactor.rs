@@ -1,16 +1,16 @@
 //! Compacts documents and removes the leftover data of deleted ones, locally on this replica.
 //!
-//! Every replica does this independently; nothing is proposed. A document's base and its later updates are read from
-//! one view of the store and merged on the worker pool. The result replaces the old base in one write between two
-//! applied entries ([`conclave_raft::Group::write_local`]), provided that the header is unchanged. The document's
-//! content stays the same, so no event is published.
+//! Every replica does this independently; nothing is proposed. A document's base (its compacted state) and its later
+//! updates are read from one snapshot of the store and merged on the worker pool. The result replaces the old base in
+//! one write between two applied entries ([`conclave_raft::Group::write_local`]). That write is skipped if the base's
+//! metadata has changed meanwhile. The document's content stays the same, so no event is published.
 //!
-//! Crash safety: nothing changes before the write, and the write is one batch. A crash after it loses only marks, which
-//! later updates recreate. A sweep finds leftover data by scanning, so an interrupted sweep is repeated when the shard
-//! starts.
+//! Crash safety: nothing changes before the write, and the write is one batch. A crash after it loses only the
+//! in-memory list of documents to check, and later updates fill that list again. Leftover data is found by a scan,
+//! called a sweep. It runs again when the shard starts, which completes an interrupted sweep.
 //!
-//! Limits: one document at a time per shard, one per core of the host, and each document at most once per [`MIN_INTERVAL`]. A
-//! document that cannot be compacted is left unchanged, which only makes it larger to send.
+//! Limits: one document at a time per shard, one per core of the host, and each document at most once per
+//! [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, which only makes it larger to send.
 
 mod compaction;
 mod sweep;
@@ -27,7 +27,8 @@ use crate::shard::Shard;
 
 use compaction::{Compacted, compact};
 
-/// Minimum time between two compactions of a document, or two sweeps. Requests in between are coalesced.
+/// Minimum time between two compactions of a document, or between two scans for the data of deleted documents. Requests
+/// in between are coalesced.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of documents whose failed compaction is remembered.
 const MAX_FAILED: usize = 1_024;
@@ -71,7 +72,7 @@ struct Compactor {
 }
 
 impl Compactor {
-    /// Waits until new work is marked, or until the cooldown of a requested task ends.
+    /// Waits until new work is requested, or until a deferred task may run because its cooldown has ended.
     async fn next_work(&mut self) -> Work {
         loop {
             let now = self.clock.monotonic();
@@ -131,7 +132,8 @@ impl Compactor {
             Ok(None) => return,
             Err(reason) => return error!(shard = self.shard.id().0, %reason, "cannot check a document's update count"),
         };
-        // The data that failed to merge is still there, so retry only after the update count has doubled.
+        // After a failed compaction, retry only once the number of updates has doubled. The data that could not be
+        // merged is still there, so an earlier retry would probably fail too.
         if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.try_start(Task::Compact(key)) {
             return;
         }

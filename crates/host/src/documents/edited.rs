@@ -39,7 +39,7 @@ impl Edited {
         }
     }
 
-    /// Waits until a document is edited while none was tracked.
+    /// Waits until an edit adds a document to the previously empty set of edited documents.
     pub async fn noted(&self) {
         self.wake.notified().await;
     }

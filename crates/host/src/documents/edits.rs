@@ -37,7 +37,7 @@ pub fn patch_change(patch: &str) -> Result<Change, Fault> {
     Patch::parse(patch).map(Change::Patch).map_err(|error| match error {
         ChangeError::TooLarge { bytes } => Fault::too_large("patch", MAX_UPDATE_BYTES, bytes),
         ChangeError::Invalid { field, rule } => Fault::field_invalid(&field, &rule),
-        // These errors need a document, so parsing cannot produce them.
+        // Parsing cannot produce these errors: they occur only when a patch is applied to a document.
         ChangeError::TestFailed(_) | ChangeError::Document(_) => Fault::internal("patch"),
     })
 }

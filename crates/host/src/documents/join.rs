@@ -85,7 +85,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Returns the size of the base plus the later updates.
+    /// Returns the size of the document's compacted state plus its later updates.
     pub fn bytes(&self) -> u64 {
         let (base, held) = self.local.as_ref().map_or((0, 0), |local| (local.base_bytes, local.bytes));
         base + self.document.bytes.saturating_sub(held)
@@ -126,7 +126,7 @@ impl DocumentReader {
         read::document_clocks(&self.tables(), self.group, self.room, self.document).map_err(broken)
     }
 
-    /// Returns the base, if any, and all later updates.
+    /// Returns the document's compacted state, if it has one, and all later updates.
     pub fn content(&self, header: &Header) -> Result<(Option<Bytes>, Vec<StoredUpdate>), Fault> {
         Ok((self.base()?, self.updates(header.base_revision())?))
     }

@@ -9,8 +9,8 @@ use crate::faults::{self, Fault};
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
-/// Returns the document at a path, creating it if it is missing and `create` is set. Reports "not found" only after a
-/// read barrier, because a deposed leader may be stale.
+/// Returns the document at a path, creating it if it is missing and `create` is set. Confirms leadership with a read
+/// barrier before it reports "not found", because a deposed leader may not know the newest documents.
 pub async fn open(
     shard: &Shard,
     leading: &LeaderState,

@@ -1,7 +1,8 @@
 //! Collects work for the document compactor from applied entries.
 //!
-//! This runs on the apply thread for every update, so it only counts. The compactor reads the tables once a document
-//! has accumulated enough updates. If a mark is lost, by a restart or at the limit, later updates recreate it.
+//! This runs for every update on the thread that applies log entries, so it only counts updates and bytes. Once a
+//! document has accumulated enough, it is marked, and the compactor checks its stored data. A mark can be lost by a
+//! restart, or because too many documents are marked. Later updates then mark the document again.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,10 +11,11 @@ use conclave_types::{DocumentNumber, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Number of updates after which the compactor checks a document: at most an eighth of the compaction threshold.
+/// Number of new updates after which the compactor checks whether a document needs compaction. It is at most an eighth
+/// of the number that triggers a compaction.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
-/// Maximum number of marked documents; marks beyond it are dropped.
+/// Maximum number of documents that are tracked for the compactor. Further documents are ignored.
 const MAX_MARKED: usize = 16_384;
 
 pub type DocumentKey = (RoomUid, DocumentNumber);
@@ -54,7 +56,8 @@ impl Work {
 }
 
 impl Marks {
-    /// Records the effects of entries that have been applied and are readable.
+    /// Records the work that `effects` create for the compactor. Their log entries must be applied and readable in the
+    /// store.
     pub fn mark(&self, effects: &[Effect]) {
         let mut marked = None;
         let mut is_work = false;
@@ -86,7 +89,8 @@ impl Marks {
         }
     }
 
-    /// Requests a sweep after the whole state was replaced, because any local data may now be obsolete.
+    /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced,
+    /// which may have made any of its compacted documents obsolete.
     pub fn mark_all(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();

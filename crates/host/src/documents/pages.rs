@@ -16,8 +16,8 @@ use crate::faults::Fault;
 
 /// Minimum page size, because each page costs one call.
 const MIN_PAGE_BYTES: usize = 1 << 10;
-/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. Longer JSON, which is
-/// full of escapes, is regenerated for each page.
+/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. JSON is longer than that
+/// only if it contains many escape sequences. It is then regenerated for each page.
 const MAX_KEPT_BYTES: usize = 64 << 20;
 
 /// The requested part of the JSON.
@@ -63,7 +63,7 @@ impl Part {
         }
     }
 
-    /// Cuts this part out of the JSON of a document at a revision.
+    /// Returns the requested page of `json`, which is the document's JSON at `revision`.
     pub fn cut(self, json: &str, revision: Revision) -> Result<Page, Fault> {
         let (bytes, offset) = match self {
             Part::Whole if json.len() > MAX_JSON_BYTES => return Err(too_large(json.len())),

@@ -18,14 +18,16 @@ const MAX_WRITERS: usize = 1_024;
 /// The Yjs client that the leader uses for server-side edits of a path. `None` after a change whose outcome is unknown.
 pub type Writer = Option<ProgramClient>;
 
-/// A Yjs client of the leader, and the document that it edits. Another document at the same path gets another client.
+/// A Yjs client id that the leader uses for server-side edits, and the document that it is used for. Another document
+/// at the same path gets another id.
 #[derive(Debug, Clone, Copy)]
 pub struct ProgramClient {
     pub(super) document: DocumentNumber,
     pub(super) client: YjsClient,
 }
 
-/// The leader's admitted state vectors and server-side Yjs clients, by document path.
+/// The leader's state for each document path: the state vector that includes proposed updates, and the Yjs client for
+/// server-side edits.
 #[derive(Debug, Default)]
 pub struct Documents {
     paths: Mutex<Paths>,
@@ -36,7 +38,8 @@ type Writers = HashMap<(RoomUid, DocumentPath), Arc<tokio::sync::Mutex<Writer>>>
 type Paths = HashMap<(RoomUid, DocumentPath), Arc<Mutex<Admitted>>>;
 
 impl Documents {
-    /// Invalidates the vectors of paths whose document was renamed or deleted. This affects only early refusals.
+    /// Discards the cached state vectors of paths whose document was renamed or deleted. The vectors serve only to
+    /// refuse updates before they are proposed; the state machine makes the final decision.
     pub fn follow(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
@@ -53,7 +56,8 @@ impl Documents {
         }
     }
 
-    /// Returns the admitted vector of a path, shared by all callers.
+    /// Returns the state vector that the document at `path` will have once its proposed updates are applied. All
+    /// callers share one instance per path.
     pub(super) fn at(&self, room: RoomUid, path: &DocumentPath) -> Arc<Mutex<Admitted>> {
         let mut paths = self.paths.lock();
         let key = (room, path.clone());
@@ -61,7 +65,8 @@ impl Documents {
             return admitted.clone();
         }
         if paths.len() >= MAX_PATHS {
-            // Keep the entries that are referenced by an update in flight or about to be admitted.
+            // Evict unused entries. An entry is still in use while an update of its document is being checked or is in
+            // flight.
             paths.retain(|_, admitted| Arc::strong_count(admitted) > 1);
         }
         paths.entry(key).or_default().clone()

@@ -91,7 +91,8 @@ pub async fn restore(
     let found = find(shard, room, &restoring.path)?;
     let document = found.ok_or_else(|| Fault::document_not_found(restoring.path.as_str()))?;
     let client = client(&mut writer, document.number)?;
-    // The Yjs client id is put back, and can be reused, only if all updates of the restore were applied.
+    // Remove the leader's Yjs client id for this path while the restore runs. It is put back for reuse only if all
+    // updates of the restore were applied.
     let used = writer.take();
     let response = restoring.run(&document, &wanted, client).await?;
     *writer = used;
@@ -99,8 +100,8 @@ pub async fn restore(
 }
 
 impl RestoreContext<'_> {
-    /// Returns the stored result if this request is a retry. Checked first, because other clients may have edited
-    /// since.
+    /// Returns the stored result if this request is a retry. This is checked before anything else, because other
+    /// clients may have edited the document since the first attempt.
     fn done_before(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
@@ -159,7 +160,7 @@ impl RestoreContext<'_> {
         Origin::Call { participant: self.claims.participant.clone() }
     }
 
-    /// Saves the current content as a version, unless such a version exists.
+    /// Saves the document's current content as a version, unless it is already saved as one.
     async fn save(&self, bytes: u64) -> Result<Revision, Fault> {
         let (room, path, label) = (self.room, self.path.clone(), String::new());
         let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });

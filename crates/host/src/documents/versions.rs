@@ -36,7 +36,8 @@ pub fn admit_create(
     }
     let bytes = match find(shard, room, &path)? {
         Some(document) => DocumentReader::of(shard, room, document.number).header()?.bytes(),
-        // Apply decides whether the document is really missing.
+        // Do not fail here. The state machine decides whether the document is really missing when it applies the
+        // operation.
         None => 0,
     };
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
@@ -163,8 +164,8 @@ impl DocumentReader {
         }
     }
 
-    /// Returns the document's base and updates as of `revision`. Returns `None` if the base already includes later
-    /// updates, or if this replica has not reached that revision.
+    /// Returns the document's compacted state and later updates as of `revision`. Returns `None` if the compacted state
+    /// already includes updates after `revision`, or if this replica has not reached that revision.
     pub fn content_as_of(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;

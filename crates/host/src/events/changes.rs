@@ -1,7 +1,8 @@
 //! Publishes the changes of applied entries to subscribers.
 //!
-//! This runs on the apply thread, so it encodes only changes that have listeners, once for all channels, and wakes each
-//! listener once per batch of changes.
+//! This runs on the thread that applies log entries, so it does as little as possible. It encodes only changes that
+//! have listeners, and encodes each of them once, even if it goes to several event channels. It wakes each listener
+//! once per batch of changes.
 //!
 //! Cost per change: two lookups if the room has no listeners; otherwise one encoding, one copy of the payload, and one
 //! pointer per channel.
@@ -35,7 +36,8 @@ pub fn publish(hub: &Hub, changes: Vec<Change>) {
             let group = grouped.entry(key).or_insert_with(|| hub.has_listeners(key.0, key.1).then(Vec::new));
             group.is_some().then_some(key)
         });
-        // A change without a dedicated channel is published only once, in the room's channel.
+        // Both entries are the room's channel if this kind of change has no channel of its own. Publish the change
+        // there only once.
         if heard[0] == heard[1] {
             heard[1] = None;
         }

@@ -1,10 +1,14 @@
-//! Sends ephemeral messages, which go through the hub and are never stored.
+//! Sends ephemeral messages, which go through the leader's in-memory event hub and are never stored.
 //!
-//! A message costs one encoding and one slot in the channel's ring buffer, regardless of the number of listeners. Each
+//! A message costs one encoding and one slot in the hub's ring buffer, regardless of the number of listeners. Each
 //! listener adds one flag check and, if its stream is idle, one wake-up. For example, 4,000 messages of 100 bytes per
-//! second to 100 listeners cost 400,000 flag checks (a few ns each), at most as many wake-ups, and 4,000 encodings of
-//! two copies each. Each listener's own task copies the 100 bytes into its frame. No lock is held while a listener
-//! works, and a listener that does not read costs only its list entry.
+//! second to 100 listeners cost, per second:
+//!
+//! - 400,000 flag checks of a few ns each, and at most as many wake-ups;
+//! - 4,000 encodings, each of which copies the message twice.
+//!
+//! Each listener's own task copies the 100 bytes into its frame. No lock is held while a listener works. A listener
+//! that does not read costs only its entry in the list of listeners.
 //!
 //! An addressed message reaches only participants that were attached when it was sent. Messages are ordered only per
 //! sender, by the sender's session.

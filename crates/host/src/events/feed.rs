@@ -1,18 +1,19 @@
 //! Feeds, each of which delivers a room's events to one subscriber.
 //!
-//! A feed joins its hub channel, reads the events after its cursor from storage, sends `Live`, and then continues from
-//! the channel. If it falls behind the channel's ring buffer, it resumes from storage. A slow subscriber therefore
-//! blocks no other: only its position is kept.
+//! A feed first registers with the leader's event hub, which buffers recent events in memory. It then reads the events
+//! after its cursor from storage, sends the `Live` marker, and continues from the hub. If events leave the hub's ring
+//! buffer before the feed has read them, it goes back to storage. A slow subscriber therefore blocks no other: the hub
+//! keeps only its position.
 //!
-//! The stream pulls one element at a time when it has capacity, and a pull never waits. A pull returns at most 64 KiB
-//! of events (or one larger event) and needs a few reads per event. Slow work, such as reading a large document, runs
-//! in a shard task that wakes the stream.
+//! The stream pulls one element (a batch of events or a marker) at a time when it has capacity, and a pull never waits.
+//! A pull returns at most 64 KiB of events (or one larger event) and needs a few reads per event. Slow work, such as
+//! reading a large document, runs in a shard task that wakes the stream.
 //!
 //! Cost of a delivered event: one encoding for all subscribers, plus one pointer and one copy into the outgoing frame
 //! per subscriber. Catching up costs one read and one encoding per event.
 //!
 //! ```text
-//! CatchingUp -- storage has no more --> Live -- the ring has moved past --> CatchingUp (no second `Live`)
+//! CatchingUp -- storage has no more --> Live -- unread events evicted --> CatchingUp (no second `Live`)
 //! any -- the document is deleted, the room is gone --> ended by a fault
 //! ```
 
@@ -139,16 +140,16 @@ impl Feed {
             Kind::Ephemeral(feed) => feed.next(),
             Kind::Participants(feed) => feed.next(),
             Kind::Document(feed) => feed.next(),
-            // Deliveries are not part of the room's history, so this feed never counts as live and replies do not wait
-            // for it.
+            // Return early, so that a feed of queue deliveries is never marked as live. Replies wait for the events of
+            // live feeds, but need not wait for deliveries, which are not part of the room's history.
             Kind::Deliveries(feed) => return feed.next(),
         }?;
         self.live |= matches!(&next, Some(Element { body: ElementBody::Live(_), .. }));
         Ok(next)
     }
 
-    /// True once the subscriber was sent `Live`. From then on it receives a change's event before the reply to that
-    /// change.
+    /// True once the subscriber was sent the `Live` marker, which says that it has caught up. From then on, the event
+    /// for a change is sent before the reply to the request that made the change.
     pub fn is_live(&self) -> bool {
         self.live
     }
@@ -165,8 +166,8 @@ impl Feed {
         }
     }
 
-    /// True if published events may still be undelivered although [`Feed::next`] returns nothing, because a document is
-    /// being read or is waiting to be read.
+    /// True while the feed reads a document from storage, or waits to do so. [`Feed::next`] then returns nothing,
+    /// although published events may still be undelivered.
     pub fn is_behind(&self) -> bool {
         match &self.kind {
             Kind::Document(feed) => feed.is_behind(),
@@ -180,7 +181,8 @@ impl Feed {
         if let Kind::Deliveries(feed) = self.kind { Some(feed) } else { None }
     }
 
-    /// Adds credit to a queue consumer's window. Other feeds ignore it, because the stream paces them.
+    /// Lets a queue consumer hold `events` more deliveries at once. Other kinds of feed ignore this, because they are
+    /// limited only by how fast the client reads the stream.
     pub fn credit(&self, events: u32) {
         if let Kind::Deliveries(feed) = &self.kind {
             feed.widen(events);

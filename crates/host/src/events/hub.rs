@@ -1,16 +1,20 @@
 //! The leader's publish-subscribe hub, which passes a room's events to its listeners.
 //!
-//! A channel exists while it has listeners and keeps the newest events in a ring buffer, each encoded once. A listener
-//! holds only a position in the ring and reads when its stream has capacity, so a slow listener affects no other. If
-//! the ring overwrites its position, it is notified that it fell behind. It then reads the missed events from storage;
-//! events that are not stored are counted as dropped, exactly per listener, as they leave the ring.
+//! The hub has one channel per event source, such as a document or a room's messages. A channel exists while it has
+//! listeners. It keeps the newest events in a ring buffer, each encoded once. A listener holds only a position in that
+//! buffer and reads when its stream has capacity, so a slow listener affects no other. If events are evicted before a
+//! listener has read them, the listener is told that it fell behind. It then reads the missed events from storage.
+//! Events that are not stored are lost; each listener has an exact count of those that it lost.
 //!
-//! An event is published after its write batch is readable. A listener that joins and then reads storage therefore
-//! misses nothing: earlier events are in storage, later ones in the ring. An event may be in both; its revision
-//! identifies the duplicate.
+//! An event is published only after its write batch is readable in the store. A listener that joins and then reads
+//! storage therefore misses nothing: earlier events are in storage, later ones in the ring buffer. An event may be in
+//! both; its revision identifies the duplicate.
 //!
-//! A ring is limited in events and bytes. Cost: one publish per channel regardless of the number of listeners, one
-//! wake-up per idle listener, and one comparison per listener when an event without a revision leaves a full ring.
+//! A ring buffer is limited in events and bytes. Costs:
+//!
+//! - one publish per channel, regardless of the number of listeners;
+//! - one wake-up per idle listener;
+//! - one comparison per listener when an unstored event is evicted, to count it as lost.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -60,7 +64,8 @@ pub struct PublishedEvent {
     pub origin: Option<SessionId>,
     pub audience: Audience,
     pub about: EventSubject,
-    /// True if the event deletes its document. The document's channel then ends, also for the originating session.
+    /// True if the event is the deletion of a document. All listeners of that document are then ended, including the
+    /// session that deleted it.
     pub ends_channel: bool,
     pub event: EncodedEvent,
 }
@@ -152,9 +157,10 @@ struct Member {
     wake: Arc<Notify>,
     /// True if an event was published since the listener last read the ring.
     pending: AtomicBool,
-    /// Ring position of the listener's next event. Changed under the ring's lock, as is `dropped`.
+    /// Position of the listener's next event in the ring buffer. This field and `dropped` change only under the
+    /// buffer's lock.
     position: AtomicU64,
-    /// Number of unstored events for this listener that were evicted before it read them.
+    /// Number of events for this listener that were evicted before it read them and that cannot be read from storage.
     dropped: AtomicU64,
 }
 
@@ -260,8 +266,8 @@ pub enum Taken {
     Some,
     /// No new events.
     Nothing,
-    /// Unread events were evicted, and the listener was moved to the end of the ring. `dropped` counts the events
-    /// without a revision that it lost, whether evicted or skipped.
+    /// Events were evicted before the listener read them, and it now continues after the newest event. `dropped` is the
+    /// number of unstored events that it lost, whether they were evicted or skipped.
     Behind { dropped: u64 },
     /// The room was deleted, or the document was deleted and all earlier events were read.
     Ended,

@@ -1,10 +1,11 @@
 //! Decides whether this host is ready: whether another host may be stopped without a shard losing its majority.
 //!
-//! A host is ready once it has every replica that the cluster's table lists for it, each replica has a vote and has caught
-//! up, and the store takes writes. Kubernetes counts ready hosts before it lets one be stopped.
+//! A host is ready once it has every replica that the cluster's table lists for it, each replica has a vote and has
+//! caught up, and the store takes writes. Kubernetes counts ready hosts before it lets one be stopped.
 //!
-//! A requirement that was met within [`GRACE_PERIOD`] still counts as met, so neither load nor an election makes a host
-//! unready. A new process has met none.
+//! A requirement that was met within the last [`GRACE_PERIOD`] still counts as met. Brief lapses, caused by load or an
+//! election, therefore do not make a host unready. A newly started process gets no such grace until it has met the
+//! requirement once.
 
 mod observer;
 
@@ -17,7 +18,8 @@ pub use observer::{Observer, add_page};
 
 /// Grace period for which a requirement still counts as met after it last held.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
-/// Most committed entries that a replica may lack and still count as caught up. Under load every follower lacks some.
+/// Maximum number of committed entries that a replica may lack and still count as caught up. It is not zero, because
+/// under load every follower lags a little.
 const CAUGHT_UP_WITHIN: u64 = 1_000;
 /// Maximum number of replicas listed by name in a not-ready message; the others are only counted.
 const NAMED_REPLICAS: usize = 5;
@@ -35,10 +37,10 @@ pub struct HostView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaView {
     pub has_stopped: bool,
-    /// True for a voter of a group whose members are not being changed.
+    /// True if the replica is a voter and no membership change of its group is in progress.
     pub has_vote: bool,
-    /// True if this host recently received a message from the leader or, with no known leader, from a majority of the
-    /// voters' hosts, counting itself.
+    /// True if this host recently received a message from the group's leader. If no other leader is known, true if it
+    /// recently heard from a majority of the voters' hosts, counting itself.
     pub hears_majority: bool,
     /// Number of committed entries that the replica has not applied. `None` until it knows the commit index.
     pub entries_behind: Option<u64>,

@@ -15,7 +15,8 @@ use crate::workers::Blocking;
 
 /// Minimum time between two reclaim calls.
 const PAUSE: Duration = Duration::from_secs(60);
-/// Limit on the average rewrite rate. One call may rewrite all state, so a large store is reclaimed less often.
+/// Limit on the average rate at which reclaiming rewrites data. One call may rewrite the whole store, so the pause
+/// between calls grows with the bytes rewritten.
 const REWRITTEN_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Runs until the host stops.

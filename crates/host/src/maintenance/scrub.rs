@@ -16,8 +16,8 @@ use crate::workers::Blocking;
 /// Bytes read per step, and the minimum pause after a step: at most 4 MiB per second.
 const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
-/// Minimum pause as a multiple of the step's duration, so that a busy host is scrubbed more slowly. At 4 MiB per second
-/// the scrub used 6% of a core.
+/// Minimum pause as a multiple of the step's duration, so that a busy host is scrubbed more slowly. Limited only to 4
+/// MiB per second, the scrub used 6% of a core.
 const PAUSE_FACTOR: u32 = 99;
 /// Pause between two full scrubs of the store.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);

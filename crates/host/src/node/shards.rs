@@ -55,8 +55,8 @@ impl ShardKeeper {
         Ok(())
     }
 
-    /// Applies changes of the table until `keep` is cancelled. A replica that is being opened at that time is opened
-    /// completely, because a half-opened replica would never be stopped.
+    /// Opens and stops replicas as the cluster table changes, until `keep` is cancelled. A replica that is being opened
+    /// at that time is opened completely, because a half-opened replica would never be stopped.
     pub async fn follow(self, mut table: TableWatch, keep: CancellationToken) {
         while !keep.is_cancelled() {
             let present = table.borrow_and_update().clone();
@@ -84,9 +84,15 @@ impl ShardKeeper {
                 return Ok(());
             }
             let Some(hosted) = self.host(id, listed).await? else { continue };
-            // Initialize replicas opened by an earlier process too: all hosts may have crashed before any initialized
-            // the group. Never initialize an active shard: it has members, and an empty log only lags behind them. The
-            // table row of a shard being created never changes, so all replicas initialize with the same members.
+            // Initialize the Raft group of every shard that is still being created:
+            //
+            // - This includes replicas that an earlier process opened, because all hosts may have crashed before any of
+            //   them initialized the group.
+            // - It excludes active shards. Their group already has members, so a replica with an empty log only needs
+            //   to catch up.
+            //
+            // All replicas initialize the group with the same members, because a shard's row in the cluster table does
+            // not change while the shard is being created.
             if shard.state == ShardState::Creating && self.founding.lock().insert(id) {
                 let members = listed_members(table, id.group());
                 let group = hosted.group().clone();
@@ -101,8 +107,8 @@ impl ShardKeeper {
     async fn host(&self, id: ShardId, listed: Replica) -> Result<Option<Arc<Shard>>, EngineError> {
         let hosted = self.serving.shards.read().get(&id).cloned();
         match (listed.store.cmp(&self.store), hosted) {
-            // The replica was in a store that this node lost. A new replica id is assigned once the table lists the
-            // current store.
+            // The table still lists the replica in an earlier store, which this node has lost. The replica gets a new
+            // id once the table lists the node's current store.
             (Ordering::Less, _) => Ok(None),
             (Ordering::Equal, Some(hosted)) if hosted.group().replica() == listed.replica => Ok(Some(hosted)),
             (Ordering::Equal, None) if self.serving.unopened.read().contains_key(&id) => Ok(None),

@@ -1,15 +1,16 @@
 //! A participant's lease: the time for which it stays attached without activity.
 //!
-//! Every frame of the session renews it, so a renewal takes no lock and is skipped if the last one was very recent. An
-//! expired lease is never renewed, because a listing may already have reported the participant as gone.
+//! Every frame of the session renews the lease, so renewals must be cheap. A renewal takes no lock, and is skipped if
+//! the last one was very recent. An expired lease is never renewed, because a listing may already have reported the
+//! participant as gone.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// Renewals closer together than this are coalesced. A lease is therefore up to this much longer than requested, never
-/// shorter.
+/// Renewals closer together than this are coalesced. To make up for a skipped renewal, a lease lasts up to this much
+/// longer than requested. It is never shorter.
 pub const RENEWAL_GRAIN_MS: u64 = 100;
 
 #[derive(Debug)]

@@ -60,7 +60,7 @@ impl Attached {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Attacher {
     Session(SessionId),
-    /// A unary call, with the uid from an earlier response if it has one.
+    /// A unary call. Contains the participant uid from an earlier response, if the caller sent one.
     Call(Option<ParticipantUid>),
 }
 
@@ -121,7 +121,7 @@ pub enum ChangeKind {
 #[derive(Debug)]
 struct Entry {
     attached: Arc<Attached>,
-    /// Time of this participant's entry in `checks`.
+    /// Time of the next check whether this participant's lease has expired, as recorded in `checks`.
     check_at: Timestamp,
 }
 
@@ -141,8 +141,9 @@ pub struct RoomPresence {
     by_name: BTreeMap<ParticipantName, Entry>,
     by_uid: HashMap<ParticipantUid, ParticipantName>,
     by_session: HashMap<SessionId, ParticipantName>,
-    /// Time of each lease's next expiry check. A renewal does not change it; the check reschedules itself. Renewals are
-    /// therefore free, and a lease costs one check per lease length.
+    /// Time of each lease's next expiry check. A renewal does not move the check. Instead, a check that finds the lease
+    /// renewed schedules a new check. Renewals therefore never touch this set, and a lease costs one check per lease
+    /// length.
     checks: BTreeSet<(Timestamp, ParticipantUid)>,
     unpublished: BTreeMap<ParticipantName, UnpublishedChange>,
     /// Earliest time at which the next batch may be published.
@@ -284,8 +285,9 @@ impl RoomPresence {
         entries.map(|(_, entry)| &entry.attached).filter(move |attached| !attached.lease.is_over(now))
     }
 
-    /// Returns the participants as last published, in name order; later batches are relative to this state. Unpublished
-    /// changes by the `listener` session are included, because a session never receives its own changes.
+    /// Returns the participants as watchers last saw them, in name order. Later batches of changes build on this state.
+    /// Unpublished changes that the `listener` session made itself are included, because it will never receive events
+    /// for them.
     pub fn last_published(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
         let names: BTreeSet<_> = self.by_name.keys().chain(self.unpublished.keys()).collect();
         names.into_iter().filter_map(move |name| {

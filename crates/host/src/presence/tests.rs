@@ -111,7 +111,8 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     attach(&presence, "ada", Some(ADA));
     let mut other = watch(&hub, Listener::Session(BOB));
     assert_eq!(shown(&presence, Listener::Session(BOB)), ["eve"], "ada is told in the next batch");
-    // Ada never receives her own attach event, so her snapshot includes it.
+    // Ada's attach is not published yet, but her own snapshot includes it: she will never receive an event for her own
+    // change.
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["ada", "eve"]);
     assert_eq!(names(&presence).len(), 2, "a list shows who is there");
     presence.session_left(ADA);
@@ -130,7 +131,7 @@ fn empty_room_has_no_presence_deadline() {
     let first = presence.publish_due(&hub).expect("a lease");
     assert_eq!(first, presence.time.stamp().plus_ms(OVER_MS));
     presence.session_left(ADA);
-    // At most ten batches a second.
+    // The change is not published yet, because changes go out in at most ten batches per second.
     let received_changes = presence.publish_due(&hub).expect("a change to be told");
     assert_eq!(received_changes, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
     clock.pass(room::BATCH_INTERVAL_MS);

@@ -71,7 +71,8 @@ impl LeaseCandidate {
         read::may_receive_suspect(&tables, group, self.room, &self.queue, &self.consumer, is_stream).map_err(broken)
     }
 
-    /// Fails if the room was deleted. A waiter must check this, because no further wake-up would come.
+    /// Fails if the room was deleted. A receiver must check this before it waits, because nothing would ever wake it in
+    /// a deleted room.
     pub fn check_room_exists(&self, shard: &Shard) -> Result<(), Fault> {
         let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
         revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))

@@ -1,17 +1,17 @@
 //! Streams a queue's deliveries to a consumer, so that it does not have to poll.
 //!
-//! Flow control is the consumer's window: the number of deliveries that it may hold at once. The state machine tracks
-//! those deliveries and enforces the window. So the credit survives a leader change, and each settled delivery frees a
-//! slot without an extra frame. A consumer that reconnects under the same name ends its previous stream and first
-//! receives the deliveries that it still holds, with the same attempt numbers. Deliveries of a [crashed
-//! client](crate::queues::stream_events) go back to the queue instead.
+//! Flow control is the consumer's window: the number of deliveries that it may hold at once. The replicated state
+//! machine tracks those deliveries and enforces the window. Flow control therefore survives a leader change, and each
+//! ack or nack frees a slot without an extra frame. A consumer that reconnects under the same name ends its previous
+//! stream. It first receives the deliveries that it still holds, with the same attempt numbers. Deliveries of a
+//! [crashed client](crate::queues::stream_events) go back to the queue instead.
 //!
 //! Consumers are served round-robin: each leases its share of the ready items, then moves to the end of the wait list.
-//! A consumer that received a suspect (an item that may crash its consumer) receives nothing else until it settles that
-//! item.
+//! A consumer that received a suspect (an item that may crash its consumer) receives nothing else until it acks or
+//! nacks that item.
 //!
-//! At most two elements are buffered, each of at most 704 KiB or one item. Their deliveries are already leased and
-//! count toward the window.
+//! At most two batches are buffered for sending, each of at most 704 KiB or one item. Their deliveries are already
+//! leased and count toward the window.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -43,9 +43,9 @@ use crate::shard::{Shard, broken};
 
 /// Maximum number of deliveries that a consumer may hold.
 pub const MAX_WINDOW: u32 = 1_000;
-/// Maximum number of elements buffered for sending.
+/// Maximum number of delivery batches and other stream elements that are buffered for sending.
 const ELEMENTS: usize = 2;
-/// Maximum number of items that a consumer leases per round.
+/// Maximum number of items that a consumer leases at once, before the next consumer gets its turn.
 const TURN_ITEMS: u32 = 64;
 /// Maximum deliveries and bytes per element when resending the deliveries that a consumer already holds.
 const HELD_PAGE: (usize, usize) = (128, 512 << 10);
@@ -87,11 +87,11 @@ pub struct Deliveries {
     /// Cancelled when a newer stream of the same consumer takes over its deliveries.
     superseded: CancellationToken,
     shard: Arc<Shard>,
-    /// Leader state, whose `delivery_streams` counts this stream.
+    /// The leader state. Its `delivery_streams` counter includes this stream.
     leading: Arc<LeaderState>,
 }
 
-/// Number of deliveries that the consumer may hold; credit can raise it.
+/// Number of deliveries that the consumer may hold. The client can raise it by sending credit.
 struct Window {
     size: AtomicU32,
     grown: Notify,
@@ -192,7 +192,8 @@ impl Consumer {
     async fn run(self) {
         tokio::select! {
             biased;
-            // Only wake the stream: `Deliveries::next` reports the error itself.
+            // A newer stream has taken over. Only wake the reader of this stream: `Deliveries::next` reports the error
+            // itself.
             () = self.registration.superseded.cancelled() => self.out.wake.notify_one(),
             ended = self.consume() => if let Err(fault) = ended {
                 self.out.send(Err(fault)).await;
@@ -202,8 +203,11 @@ impl Consumer {
 
     async fn consume(&self) -> Result<(), Fault> {
         let _alone = self.registration.alone().await;
-        // An empty lease creates the queue if needed, so a queue that is missing later was deleted. It is also ordered
-        // after any lease that this consumer's previous stream had in flight, so `send_held` sees those deliveries too.
+        // First propose a lease of zero items, for two reasons:
+        //
+        // - It creates the queue if needed. If the queue is missing later, it must have been deleted.
+        // - It is applied after any lease that this consumer's previous stream still had in flight. `send_held`
+        //   therefore finds the deliveries of that lease too.
         self.lease(0, self.taker().window, self.asked.create).await?;
         stream_events::record_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed).await?;
         if !self.send_held().await? || !self.out.send(Ok(Element::live(Revision(0), bytes::Bytes::new()))).await {
@@ -228,13 +232,15 @@ impl Consumer {
                     }
                     if let Some(ms @ 1..) = isolation_ms {
                         self.wait_until_free(ms).await?;
-                        // Checks the queue without waiting for a wake-up. The waiters in line may be busy and skip
-                        // suspects.
+                        // Rejoin the wait list and check the queue at once, without waiting for a wake-up. The waiters
+                        // ahead may still hold deliveries, and then cannot take suspects (items that may crash a
+                        // consumer).
                         place = join();
                         continue;
                     }
                     place = join();
-                    // If plenty of items are ready, consumers need not wait for their turn.
+                    // Wait until the consumers ahead in the list have had their turn. Skip the wait if there are none,
+                    // or if enough items are ready for each consumer to lease the maximum.
                     if share < TURN_ITEMS && !place.is_alone {
                         tokio::select! {
                             biased;
@@ -266,7 +272,8 @@ impl Consumer {
                     }
                 }
                 Availability::ConsumerIsFull => {
-                    // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
+                    // Leave the wait list. A consumer at its delivery limit cannot take items, so it would only pass
+                    // each wake-up on to the next consumer.
                     drop(place);
                     tokio::select! {
                         biased;

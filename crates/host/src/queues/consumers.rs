@@ -42,8 +42,8 @@ struct Open {
     taking: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Registration of a consumer's stream. Dropping it does not unblock a newer stream; dropping the guard from
-/// [`StreamRegistration::alone`] does.
+/// Registration of a consumer's stream. A newer stream of the consumer waits until the guard from
+/// [`StreamRegistration::alone`] is dropped, not until this registration is.
 #[derive(Debug)]
 pub struct StreamRegistration {
     consumers: Arc<Consumers>,
@@ -60,8 +60,8 @@ impl Consumers {
         self.register(&mut self.open.lock(), id, stream)
     }
 
-    /// Ends the stream of a disconnected client and returns a placeholder. A newer stream waits until the placeholder
-    /// is dropped. Returns none if the consumer has a newer stream already.
+    /// Ends the stream of a disconnected client and registers a placeholder instead. A newer stream of the consumer
+    /// waits until the placeholder is dropped. Returns `None` if the consumer already has a newer stream.
     pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<StreamRegistration> {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);

@@ -150,7 +150,7 @@ fn token(position: &[u8]) -> String {
 }
 
 fn position(token: &str) -> Option<Vec<u8>> {
-    /// Size of the longest position: an escaped group name followed by an item number.
+    /// Size of the longest position that a page token can encode: an escaped group name followed by an item number.
     const MAX_POSITION_BYTES: usize = 2 * 128 + 10;
     let digits: Vec<u8> =
         token.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;

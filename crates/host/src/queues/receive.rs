@@ -67,7 +67,8 @@ pub async fn receive(
             }
             must_ask = false;
         }
-        // The queue exists now, so if it is missing later it was deleted and must not be recreated.
+        // The queue exists at this point. If a later iteration finds it missing, it was deleted meanwhile, and this
+        // receive must not recreate it.
         request.create = false;
         if availability == Availability::ConsumerIsFull {
             // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
@@ -116,8 +117,9 @@ pub async fn freed(
     }
 }
 
-/// Finishes a receive whose wait has timed out. An empty response claims that nothing was ready, so this confirms
-/// leadership first and leases any items that became ready meanwhile.
+/// Finishes a receive whose wait has timed out. An empty response tells the client that no item was ready, which only
+/// the current leader can know. So this first confirms leadership, and then leases any items that became ready
+/// meanwhile.
 async fn empty(
     shard: &Shard,
     leading: &LeaderState,
@@ -136,15 +138,17 @@ async fn empty(
     response(leased, leading.time.stamp())
 }
 
-/// Arranges to wake the next waiter only if items remain. A waiter woken needlessly could check the queue just after a
-/// later waiter took the newly arrived items.
+/// Decides, after items were leased, whether `place` wakes the next waiter when it is dropped: only if items remain.
+///
+/// A needless wake-up could break the waiters' order. While the woken waiter is on its way to check the queue, a later
+/// waiter could take newly arrived items.
 pub fn update_wakeup_after_lease(
     shard: &Shard,
     taker: &LeaseCandidate,
     place: &mut WaitListEntry<'_>,
 ) -> Result<(), Fault> {
     match taker.availability(shard)? {
-        // Other waiters may receive these items.
+        // Items may remain that other waiters can receive, even if this consumer cannot.
         Availability::Some { .. } | Availability::OnlySuspects | Availability::ConsumerIsFull => {
             place.mark_items_remain()
         }

@@ -1,10 +1,11 @@
 //! Records when clients of delivery streams start, resume and disconnect.
 //!
-//! The state machine needs this to count a client crash as a failed attempt, but not a change of host or gateway. A
-//! host cannot distinguish the two when a connection breaks, so it relies on two signals:
+//! The state machine counts a client crash as a failed attempt of the client's deliveries. A change of host or gateway
+//! must not count as one. To a host both look like a broken connection, so it relies on two signals:
 //!
 //! - The gateway of a `ConsumeItems` stream reports when the client has disconnected.
-//! - A session ends. If its client is still alive, it resumes the session, which revokes the disconnect.
+//! - The end of a session stream is recorded as a disconnect. A client that is still alive resumes the session, which
+//!   cancels that record.
 //!
 //! If the gateway stops together with the client, the crash is not reported. The next client then receives the
 //! deliveries again with the same attempt numbers.
@@ -22,7 +23,8 @@ use crate::shard::{Shard, broken};
 /// Lowest feature level at which all hosts can apply stream events.
 const LEVEL: FeatureLevel = FeatureLevel(2);
 
-/// Records that a client started or resumed a stream. Returns after all deliveries of a crashed client have failed.
+/// Records that a client started or resumed a stream. If the consumer's previous client crashed, returns only after
+/// each of its deliveries is recorded as a failed attempt.
 pub async fn record_start(
     shard: &Shard,
     leading: &LeaderState,
@@ -56,7 +58,7 @@ pub async fn record_disconnect(
     Ok(())
 }
 
-/// Records that a consumer without a stream restarted.
+/// Records that a consumer that uses unary receives, rather than a delivery stream, has restarted.
 pub async fn record_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerId) -> Result<(), Fault> {
     if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         record(leading, id, StreamEvent::Disconnected).await?;
@@ -69,7 +71,8 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
     Ok(held.map_err(broken)? > 0)
 }
 
-/// Returns whether the event must be recorded again, because one command cannot end all leases.
+/// Proposes the stream event. Returns true if it must be proposed again, because the consumer holds more leases than
+/// one command can end.
 async fn record(leading: &LeaderState, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };

@@ -1,12 +1,15 @@
-//! Keeps a FIFO wait list of receivers for each queue. Consumers at their delivery limit wait separately until they
-//! hold fewer.
+//! Keeps a FIFO wait list of receivers for each queue. Consumers at their delivery limit wait separately, until they
+//! hold fewer deliveries.
 //!
 //! The lists exist only in the leader's memory; after a leader change the gateway retries the receive. A waiter joins
 //! the list before it checks the queue, so a send between check and wait is not missed. A wake-up is only a hint: the
-//! woken waiter leases items, and wakes the next if more are ready.
+//! woken waiter leases items, and wakes the next waiter if more are ready.
 //!
-//! Invariants: a wake-up is never lost. A waiter that leaves without having seen its queue empty, for example because
-//! its client disconnected, passes the wake-up on. A waiter that is woken and finds nothing keeps its position.
+//! Invariants:
+//!
+//! - A wake-up is never lost. A waiter that leaves before it has found the queue empty wakes the next waiter. This
+//!   happens, for example, when its client disconnects.
+//! - A waiter that is woken and finds nothing keeps its position.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
@@ -102,7 +105,7 @@ impl Waiters {
         self.wake_from(room, queue, 0);
     }
 
-    /// Wakes the first waiter whose ticket is `lowest` or higher.
+    /// Wakes the first waiter whose ticket, its number in order of arrival, is `lowest` or higher.
     fn wake_from(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
@@ -117,7 +120,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes a queue's full consumers after their delivery limit was raised.
+    /// Wakes the consumers of a queue that wait because they hold their maximum number of deliveries. Called after that
+    /// limit was raised.
     pub fn wake_consumers(&self, room: RoomUid, queue: &QueueName) {
         self.wake_full(|of, name| of == room && name == queue);
     }
@@ -180,7 +184,7 @@ impl Drop for WhileFull<'_> {
     }
 }
 
-/// A waiter's entry in a wait list. Dropping it leaves the list and passes on an unused wake-up.
+/// A waiter's entry in a wait list. Dropping it leaves the list, and wakes the next waiter if items may still be ready.
 #[derive(Debug)]
 pub struct WaitListEntry<'a> {
     waiters: &'a Waiters,
@@ -188,29 +192,32 @@ pub struct WaitListEntry<'a> {
     queue: QueueName,
     ticket: u64,
     woken: oneshot::Receiver<()>,
-    /// True if the list was empty when this waiter joined. Otherwise it need not check the queue until it is woken: if
-    /// items are ready, an earlier waiter has been woken or has yet to check.
+    /// True if the list was empty when this waiter joined. If false, the waiter need not check the queue until it is
+    /// woken. Any ready items will be found by an earlier waiter, which has already been woken or has not checked the
+    /// queue yet.
     pub is_alone: bool,
-    /// True if dropping this entry must wake the next waiter: the queue was not checked since the join or the last
-    /// wake-up, or items remain.
+    /// True if dropping this entry must wake the next waiter. That is the case if ready items remain, or if this waiter
+    /// has not checked the queue since it joined or was last woken.
     holds_wake: bool,
 }
 
 impl WaitListEntry<'_> {
     /// Waits for a wake-up, then rejoins the list at the same position. Cancel-safe: no wake-up is lost.
     pub async fn woken(&mut self) {
-        // The sender stays in the list until it fires. A closed channel would only cause one extra check.
+        // Ignore the error. The channel's sender stays in the wait list until it is used, so it should never just be
+        // dropped. If it were, this waiter would only check the queue once more.
         let _ = (&mut self.woken).await;
         self.holds_wake = true;
         (self.woken, _) = self.waiters.register(self.room, &self.queue, self.ticket);
     }
 
-    /// Records that the queue was found empty, which consumes the last wake-up.
+    /// Records that this waiter found the queue empty. It then has no wake-up to pass on to the next waiter.
     pub fn mark_queue_empty(&mut self) {
         self.holds_wake = false;
     }
 
-    /// Passes an unused wake-up to the next waiter and keeps this position in the list.
+    /// Wakes the next waiter if this waiter was woken but cannot take the ready items. This waiter keeps its position
+    /// in the list.
     pub fn pass_on(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
             self.waiters.wake_from(self.room, &self.queue, self.ticket + 1);
@@ -225,7 +232,8 @@ impl WaitListEntry<'_> {
 
 impl Drop for WaitListEntry<'_> {
     fn drop(&mut self) {
-        // Close first: an earlier wake-up is seen below, and a later one skips this waiter.
+        // Close the wake-up channel first, so that no wake-up is lost. One that was already sent is found by `try_recv`
+        // below and passed on. One that is sent later fails, and goes to the next waiter instead.
         self.woken.close();
         self.waiters.counts.places.fetch_sub(1, Ordering::Relaxed);
         self.waiters.leave(self.room, &self.queue, self.ticket);

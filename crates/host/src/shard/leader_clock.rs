@@ -1,9 +1,9 @@
 //! The clock with which a leader timestamps log entries.
 //!
 //! Leases and expiries depend on these timestamps, so one bad wall clock must not affect them. A new leader starts at
-//! its own wall clock, but within 1 s of the voters' median and never before the last applied timestamp. It then
-//! follows the monotonic clock, slewed toward the median by at most a tenth of the elapsed time. The local wall clock
-//! alone never moves it.
+//! its own wall clock, but within 1 s of the median of the voters' clocks, and never before the last applied timestamp.
+//! It then follows the monotonic clock. It also drifts toward the median, by at most a tenth of the elapsed time. A
+//! jump of the local wall clock alone never moves it.
 //!
 //! This module reads no clocks: the caller passes every reading.
 
@@ -11,20 +11,23 @@ use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// Maximum distance between a new leader's start time and the voters' median. Leases are promised to be accurate to two
-/// seconds: one for this tolerance, and one for differences between correct clocks.
+/// Maximum distance between a new leader's first timestamp and the median of the voters' clocks. The API promises that
+/// leases are accurate to two seconds. One second is this tolerance, and the other allows for differences between
+/// correct clocks.
 pub const MEDIAN_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// A clock that lags the last applied timestamp by more than this is wrong, because that timestamp followed a
-/// majority's time. The value far exceeds a leader's allowed lead, so that no correct clock is excluded.
+/// A clock that is more than this behind the last applied timestamp is considered wrong. That timestamp can be trusted,
+/// because it was derived from the clocks of a majority. A leader's timestamps may run slightly ahead, but by far less
+/// than this value, so no correct clock is excluded.
 const SURELY_BEHIND: Duration = Duration::from_secs(60);
 
-/// The clock is slewed toward the median by at most the elapsed time divided by this.
+/// Limits how fast the clock is corrected toward the median: by at most the elapsed time divided by this.
 const SLEW_DIVISOR: i64 = 10;
 
 #[derive(Debug)]
 pub struct LeaderClock {
-    /// The current timestamp, in microseconds so that slewing does not lose fractions.
+    /// The current timestamp. It is kept in microseconds, so that corrections of less than a millisecond are not
+    /// rounded away.
     now_us: i64,
     /// The monotonic reading that `now_us` belongs to.
     read_at: Duration,
@@ -40,7 +43,8 @@ impl LeaderClock {
         LeaderClock { now_us: base.0.saturating_mul(1_000).min(i64::MAX as u64) as i64, read_at: monotonic }
     }
 
-    /// Returns the timestamp when no other voter's clock is known. Advances by monotonic time without slewing.
+    /// Returns the timestamp to use when no other voter's clock is known. It advances by the elapsed monotonic time,
+    /// without correction toward a median.
     pub fn stamp_unheard(&mut self, monotonic: Duration) -> Timestamp {
         self.advance(monotonic, |_| 0)
     }
@@ -51,7 +55,8 @@ impl LeaderClock {
         self.advance(monotonic, |straight| median_us.saturating_sub(straight))
     }
 
-    /// Advances by the elapsed time, plus the correction from `error`, limited to a tenth of the elapsed time.
+    /// Advances the clock by the elapsed monotonic time, plus the correction that `error` returns. The correction is
+    /// limited to a tenth of the elapsed time.
     fn advance(&mut self, monotonic: Duration, error: impl FnOnce(i64) -> i64) -> Timestamp {
         let passed_us = monotonic.saturating_sub(self.read_at).as_micros().min(i64::MAX as u128) as i64;
         let straight = self.now_us.saturating_add(passed_us);
@@ -62,8 +67,10 @@ impl LeaderClock {
     }
 }
 
-/// Returns the lower median of the voters' clocks, so that a minority of fast clocks cannot pull it forward. Clocks far
-/// behind `applied` are ignored unless all are; otherwise, of two hosts, one that is hours behind would set the median.
+/// Returns the lower median of the voters' clocks, so that a minority of fast clocks cannot pull it forward.
+///
+/// Clocks that are far behind `applied`, the last applied timestamp, are ignored unless all clocks are. Without this
+/// rule, a clock that is hours behind would be the lower median of a group of two hosts.
 pub fn lower_median(applied: Timestamp, own: Timestamp, others: impl IntoIterator<Item = Timestamp>) -> Timestamp {
     let mut readings: Vec<Timestamp> = others.into_iter().chain([own]).collect();
     readings.sort_unstable();

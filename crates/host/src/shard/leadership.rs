@@ -1,7 +1,8 @@
 //! Holds the state that a shard has only on its leader: the proposer, the shard's time, waiting receives, session
 //! streams, presence, and the event hub.
 //!
-//! All of it is in memory and is dropped when leadership ends. A new leader starts empty, and gateways re-attach.
+//! All of it is in memory and is dropped when leadership ends. A new leader starts with empty state, and gateways
+//! resume their sessions on it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,8 +34,9 @@ use crate::shard::write_throttle::WriteThrottle;
 /// Maximum number of deadlines that one `Advance` command handles, so that a burst does not block the shard.
 const ADVANCE_LIMIT: u32 = 512;
 
-/// Maximum number of open server streams per shard. Each costs a hub position and connection buffers. The limit on
-/// concurrent calls does not cover them, because a call ends once its stream is open.
+/// Maximum number of open server streams per shard. Each costs a listener entry in the event hub and connection
+/// buffers. The limit on concurrent calls does not cover streams, because it counts a call only until its stream is
+/// open.
 pub const MAX_STREAMS: usize = 8_192;
 
 pub struct LeaderState {
@@ -147,7 +149,8 @@ async fn run_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Opti
         tokio::select! {
             () = leading.ended.cancelled() => return,
             changed = next_due.changed() => if changed.is_err() { return },
-            // Shard time may run slower than the timer; after an early wake-up, wait again instead of proposing.
+            // The shard's clock may run slower than this timer, so the timer can fire before the deadline. In that
+            // case, propose nothing and wait again.
             () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
                 let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
                 if let Err(reason) = leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await {

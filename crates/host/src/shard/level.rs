@@ -4,8 +4,8 @@ use conclave_cluster::TableWatch;
 use conclave_types::FeatureLevel;
 use conclave_types::limits::{MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-/// The cluster's feature level as this host knows it. It may rise slightly later than on other hosts, which is safe,
-/// because commands of older levels are always understood. It never falls.
+/// The cluster's feature level as this host knows it. The level never falls. This host may learn of a rise slightly
+/// later than others. That is safe: it keeps proposing commands of the older level, which all hosts still understand.
 #[derive(Clone, Default)]
 pub struct AgreedLevel(Option<TableWatch>);
 

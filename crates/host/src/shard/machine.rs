@@ -1,8 +1,8 @@
 //! Drives the room state machine with a shard's committed entries.
 //!
-//! Within one `apply`, earlier entries' writes are not yet in the engine, so later entries read them from the pending
-//! batch. Effects run in `written`. A follower drops them, except those that concern its local document storage, which
-//! the compactor needs on every replica.
+//! One call of `apply` may cover several entries. Their writes reach the engine only afterwards, so each entry reads
+//! the writes of the earlier ones from the pending batch. Effects, the notifications that commands produce, are handled
+//! in `written`. A follower ignores them, except those about documents that its own compactor needs.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -76,10 +76,11 @@ pub struct ShardMachine {
     effects: Vec<Effect>,
     /// Item counts of the last applied entries, not yet added to the metrics.
     tally: Tally,
-    /// Queue actions of the entry being applied; a field only to reuse the allocation.
+    /// The kind of queue operation of each command in the entry being applied. This is a field, not a local variable,
+    /// only to reuse the allocation.
     actions: Vec<QueueAction>,
-    /// Cache of the records decoded by the last batch. It stays valid because this machine makes, or is notified of,
-    /// every change to them.
+    /// Cache of the records that the last batch of entries decoded. It never becomes outdated: this state machine
+    /// either makes each change to those records itself or is notified of it.
     warm: Warm,
     /// True if the last applied entries changed the index of deadlines.
     due_changed: bool,
@@ -153,7 +154,7 @@ impl StateMachine for ShardMachine {
             self.signals.queues.add(tally);
             leading.documents.follow(&effects);
             leading.run(effects);
-            // Only a leader needs the deadline; a new leader reads it when it starts.
+            // Only a leader needs to know the earliest deadline. A follower reads it when it becomes leader.
             if std::mem::take(&mut self.due_changed) {
                 self.publish_next_due();
             }
@@ -169,7 +170,8 @@ impl StateMachine for ShardMachine {
     }
 }
 
-/// Implements a deliberately injected bug: treats an ack of any attempt as an ack of the attempt in flight.
+/// Implements a bug that tests inject on purpose: an ack of any delivery attempt of an item is treated as an ack of its
+/// current attempt.
 fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
     let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
         return Ok(());

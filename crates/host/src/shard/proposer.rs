@@ -1,9 +1,9 @@
 //! Batches commands into log entries.
 //!
-//! A proposer serves one shard for one leadership, and its proposals are bound to that term. Entries start one after
-//! another, so queue order is log order. One entry is in flight, and a second once enough commands are waiting.
-//! Commands that arrive during one round trip form the next entry. Only leases and acks may wait longer
-//! ([`anticipation`]).
+//! A proposer serves one shard during one period of leadership, and its proposals are valid only in that term. Entries
+//! are submitted one after another, so commands reach the log in the order in which they were queued. Normally one
+//! entry is in flight; a second is started once enough commands are waiting. Commands that arrive during one round trip
+//! form the next entry. Only leases and acks may wait longer ([`anticipation`]).
 
 mod anticipation;
 
@@ -29,9 +29,12 @@ use crate::shard::level::AgreedLevel;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
-/// Maximum commands of one shard that are queued or in flight, counted by their outcomes. At the limit, unary calls are
-/// rejected and sessions stop reading and wait in order, so one session's full window cannot starve another's single
-/// frame. The value equals two entries of maximum size; more would only add latency.
+/// Maximum number of commands of one shard that are queued or in flight. A command with several outcomes counts once
+/// per outcome.
+///
+/// At the limit, unary calls are rejected, and sessions stop reading frames. Sessions get capacity in the order in
+/// which they began to wait, so a session with many frames cannot starve a session with one. The value equals two log
+/// entries of maximum size; more would only add latency.
 pub const MAX_QUEUED_COMMANDS: usize = 2_048;
 
 /// Reason why a proposed command has no outcome.
@@ -60,9 +63,10 @@ impl From<ProposalFailure> for Fault {
 
 struct Proposal {
     commands: Vec<Command>,
-    /// Number of outcomes of the commands, which is their weight against the limits.
+    /// Number of outcomes that the commands will produce. The limits on queue and entry size count outcomes, not
+    /// commands.
     outcomes: usize,
-    /// Queue capacity that the commands occupy until they are answered.
+    /// Permits for the slots in the proposal queue that the commands occupy until they are answered.
     room: OwnedSemaphorePermit,
     answer: oneshot::Sender<Result<Vec<Outcome>, ProposalFailure>>,
     passage: Passage,
@@ -108,8 +112,8 @@ impl Proposer {
         self.send(commands, outcomes, room, passage)
     }
 
-    /// Queues a client's command and waits for its outcome. Is throttled under store pressure, and fails at once if the
-    /// queue is full.
+    /// Queues a client's command and waits for its outcome. The command is delayed while the store is behind with
+    /// flushes and compactions. Fails at once if the proposal queue is full.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let admitted = self.write_throttle.admit(bytes_of(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
@@ -122,8 +126,8 @@ impl Proposer {
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
-    /// Proposes like [`Proposer::propose`], but waits for queue capacity. Used for the host's own commands and for
-    /// commands that a session waits for.
+    /// Proposes like [`Proposer::propose`], but waits if the proposal queue is full instead of failing. Used for the
+    /// host's own commands and for commands that a session waits for.
     pub async fn propose_when_ready(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let mut outcomes = outcome_of(self.queue(vec![command], Passage::of_current()).await?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
@@ -148,7 +152,8 @@ impl Proposer {
     }
 }
 
-/// Waits for the outcomes of queued commands. If the queue closed before proposing them, they were never appended.
+/// Waits for the outcomes of queued commands. If the proposal queue closed before the commands were proposed, they
+/// never reached the log.
 pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, ProposalFailure> {
     outcomes.await.unwrap_or(Err(ProposalFailure::NotLeader))
 }
@@ -218,9 +223,10 @@ impl ProposerLoop {
         self.proposals.close();
         drop(gathered);
         while self.proposals.recv().await.is_some() {}
-        // Entries in flight resolve soon, because leadership has ended or is about to.
+        // Wait for the entries in flight. They complete or fail soon, because leadership has ended or is about to.
         while under_way.next().await.is_some() {}
-        // Signal the end: the group may refuse proposals while the shard still considers itself the leader.
+        // Tell the shard that this leader state has ended. It may not know yet, because Raft can refuse proposals
+        // without reporting a change of leadership.
         ended.cancel();
     }
 }
@@ -249,7 +255,8 @@ impl Gathered {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
 
-    /// True for a small entry of only leases and acks.
+    /// True if the collected commands are few and are only leases and acks. Such an entry may wait for a send to join
+    /// it.
     fn may_wait(&self) -> bool {
         !self.fills_an_entry() && !self.is_full() && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
     }
@@ -343,7 +350,8 @@ impl Entry {
 fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     let failure = match failure {
         ProposeError::NotLeader { .. } => ProposalFailure::NotLeader,
-        // `Overloaded` is retried only before an entry is submitted, never afterwards.
+        // `Overloaded` is retried only while the entry is being submitted. If it is reported later, the outcome counts
+        // as unknown.
         ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => ProposalFailure::Unknown,
     };
     for waiting in waiting {
@@ -354,9 +362,9 @@ fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
 /// Maximum number of a shard's entries in flight. With two, one entry's clients are answered while the other is being
 /// written to disk.
 const ENTRIES_UNDER_WAY: usize = 2;
-/// Minimum size of a second in-flight entry, because a small entry costs as many messages and syncs as a large one.
-/// Measured with sends of 128 bytes: a threshold of 64 commands gives 5% more throughput than 128, and 32 no more than
-/// 64.
+/// Minimum number of commands for starting a second log entry while one is in flight. A small entry is not worth it,
+/// because it costs as many messages and syncs as a large one. Measured with sends of 128 bytes: a threshold of 64
+/// gives 5% more throughput than 128, and lowering it to 32 gains nothing.
 const SECOND_ENTRY_COMMANDS: usize = 64;
 const SECOND_ENTRY_BYTES: usize = 32 << 10;
 /// Delay before retrying an entry that the group refused as overloaded.

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 /// Reason why the host ends a session stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EndReason {
-    /// A newer attachment of the session exists.
+    /// A newer stream of the same session exists.
     Superseded,
     RoomDeleted,
 }
@@ -50,8 +50,8 @@ impl Streams {
         ended
     }
 
-    /// Removes a stream that ended by itself. Calls `left` only if it was the session's newest stream, and before a
-    /// newer one can join; the end of an older stream does not mean that the session left.
+    /// Removes a stream that ended by itself. Calls `left` only if it was the session's newest stream, because the end
+    /// of an older stream does not mean that the session left. No newer stream can join until `left` returns.
     pub fn leave(&self, session: SessionId, attachment: AttachmentNumber, left: impl FnOnce()) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment == attachment) {
@@ -60,7 +60,7 @@ impl Streams {
         }
     }
 
-    /// Ends the session's stream if it is older than `attachment`.
+    /// Ends the session's stream if its number is lower than `attachment`, the number of a newer stream.
     pub fn supersede(&self, session: SessionId, attachment: AttachmentNumber) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment < attachment)

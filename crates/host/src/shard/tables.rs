@@ -19,8 +19,8 @@ impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {
     }
 }
 
-/// The room tables at one moment. A read with several lookups needs this: in the live store, an entry can be applied
-/// between two of them.
+/// A snapshot of the room tables. A read with several lookups needs one, because in the live store a log entry can be
+/// applied between two lookups.
 pub struct SnapshotTables(pub Arc<dyn EngineView>);
 
 impl TableReads for SnapshotTables {

@@ -60,7 +60,7 @@ impl WriteThrottle {
 
 fn wait_for(bytes: usize, pressure: f64) -> Duration {
     let wait_ms = bytes as f64 * WAIT_MS_PER_BYTE * (STEEPNESS * pressure.clamp(0.0, 2.0)).exp_m1();
-    // The timer's resolution is 1 ms.
+    // Skip waits below 1 ms, which is the timer's resolution.
     if wait_ms < 1.0 { Duration::ZERO } else { Duration::from_secs_f64(wait_ms / 1e3) }
 }
 

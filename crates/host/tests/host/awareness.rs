@@ -105,7 +105,8 @@ async fn oversized_awareness_or_a_missing_document_is_refused() {
 
 #[tokio::test]
 async fn slow_viewer_gets_a_dropped_count_and_the_latest_awareness() {
-    // More than the channel's ring buffer and all transport buffers can hold.
+    // Number of awareness updates to send: more than the host's buffer of recent events and all transport buffers can
+    // hold.
     const SENT: u64 = 4_000;
     const PAYLOAD_BYTES: usize = 4 << 10;
     let cluster = Cluster::start(ONE_HOST).await;

@@ -14,8 +14,8 @@ const LEASE: Duration = Duration::from_secs(30);
 /// Offset of the record type in a key, after the group, class, slot and room.
 const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
-/// Waits until a host's replica stores items, then corrupts the pack records that hold them. Packs are read from the
-/// store on delivery, whereas cached records would hide the corruption.
+/// Waits until a host's replica stores items, then corrupts the packs (records of several items) that hold them. Packs
+/// are chosen because a delivery reads them from the store. Corruption of a cached record would go unnoticed.
 async fn break_packs(cluster: &Cluster, host: usize, group: GroupId) {
     let [high, low] = group.0.to_be_bytes();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };

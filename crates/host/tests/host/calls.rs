@@ -242,8 +242,8 @@ impl Stream {
         }
     }
 
-    /// Waits until the host has started all earlier frames. Sends a read and then a ping, because the host polls its
-    /// pending work between the two.
+    /// Waits until the host has started to work on all earlier frames. Does two round trips, a read and then a ping.
+    /// The host polls the work of earlier frames after it answers the read and before it answers the ping.
     pub async fn settle(&mut self, sequence: u64, queue: &str) {
         self.ask(sequence, get_queue(queue));
         assert!(matches!(self.reply(sequence).await, Body::GetQueue(_)));

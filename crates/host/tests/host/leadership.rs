@@ -39,7 +39,8 @@ async fn stored_results_for_retries_survive_a_leader_change() {
         again.ask(sequence, send(JOBS, "once"));
     }
     again.ask(11, receive(JOBS, Duration::ZERO, Duration::from_secs(600)));
-    // The receive may overtake the sends' replies: only durable frames and reads are answered in order.
+    // The reply to the receive may arrive before the replies to the sends, because receives are not answered in frame
+    // order. Only durable frames and reads are.
     let mut sent = Vec::new();
     let mut received = None;
     while sent.len() < 10 || received.is_none() {
@@ -117,7 +118,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     again.ask(2, send(JOBS, "meanwhile"));
     again.sent(2).await;
 
-    // With the other follower killed, every commit needs the restarted host.
+    // Restart the former leader and kill the other follower, so that nothing can commit without the restarted host.
     cluster.start_host(first).await;
     let third = 3 - first - second;
     cluster.kill(third).await;

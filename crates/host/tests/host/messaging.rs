@@ -1,4 +1,5 @@
-//! Tests durable and ephemeral messages: their recipients, the lane that they report, and refusals.
+//! Tests durable and ephemeral messages: who receives them, whether they are marked as durable or ephemeral, and
+//! refusals.
 
 use std::time::Duration;
 
@@ -153,7 +154,7 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 
     ada.ask(6, Asked::SendEphemeral(ephemeral(&["dan"], "to nobody")));
     assert_eq!(ada.refused(6).await, ErrorReason::ParticipantNotFound);
-    // Ada's next message is from another sender, which shows that her own were not echoed.
+    // Ada must not receive her own messages. To check this, Bob sends one, which must be the next that she receives.
     bob.ask(3, Asked::SendEphemeral(ephemeral(&["ada"], "hello")));
     assert_eq!(bob.handed_over(3).await.receiver_count, 1);
     assert_eq!(ada.heard().await, ("bob".into(), "hello".into(), vec!["ada".into()]));

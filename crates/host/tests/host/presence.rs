@@ -78,8 +78,8 @@ impl Caller {
         listed.expect("a list").into_inner().participants.iter().map(short).collect()
     }
 
-    /// Starts a watcher and reads until it has seen exactly the `present` participants. A recent attach arrives as a
-    /// change rather than in the snapshot.
+    /// Starts a watcher and reads until it has seen exactly the `present` participants. The initial snapshot may not be
+    /// enough: a participant that attached very recently arrives in a later event.
     async fn watch(&self, present: &[&str]) -> Watcher {
         let request = v1::WatchParticipantsRequest { parent: LAB.into() };
         let stream = self.participants().watch_participants(self.request(request)).await.expect("a stream");

@@ -160,8 +160,8 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     rebuilt(&cluster, lost, 2).await;
     writer.goes_on(10).await;
 
-    // After a restart the rebuilt replicas open from the local record, and form the majority once another host is
-    // killed.
+    // Restart the rebuilt host: it must reopen the new replicas that it recorded in its store. Then kill another host,
+    // so that these replicas are needed for a majority.
     cluster.kill(lost).await;
     cluster.start_host(lost).await;
     let table = rebuilt(&cluster, lost, 2).await;

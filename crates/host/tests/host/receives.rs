@@ -97,7 +97,8 @@ async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
     let mut first = waiting(&ada, LONG_LEASE).await;
     let mut second = waiting(&ada, LONG_LEASE).await;
     for item in 1..=20 {
-        // Whichever receive gets the item, the waiting one keeps its first position.
+        // Race a receive that does not wait against the waiting ones, until a waiting one gets the item. Lost races
+        // must not cost `first` its position at the head of the wait list.
         ada.send(items(JOBS, &["work"])).await.unwrap();
         if !ada.receive(receive_request(JOBS, NO_WAIT, LONG_LEASE)).await.unwrap().is_empty() {
             continue;
@@ -130,7 +131,8 @@ async fn one_batch_send_serves_all_waiting_receivers() {
 #[tokio::test]
 async fn disconnected_waiter_leases_no_item() {
     let (_cluster, ada) = with_queue().await;
-    // If the departed waiter leased the item, the lease would outlast every wait in this test.
+    // The first receiver disconnects while it waits. Its lease is long: if the host wrongly gave it the item, the
+    // second receiver would not get the item before the test times out.
     waiting(&ada, LONG_LEASE).await.leave();
     let mut second = waiting(&ada, LONG_LEASE).await;
     second.settle(3, JOBS).await;

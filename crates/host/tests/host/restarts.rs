@@ -78,7 +78,8 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     assert_eq!(ids(&again), [(1, 2)]);
     assert_eq!(ada.ack(JOBS, &[id(&taken[0])]).await.unwrap(), [AckResult::Stale]);
 
-    // The session expired too. Resuming fails if it has unanswered frames, and otherwise starts a new session.
+    // The session has expired too. Resuming it fails if the client has unanswered frames, and otherwise starts a new
+    // session.
     assert_eq!(refusal(ada.resume("lab", session.token(), 1).await), ErrorReason::SessionExpired);
     let hello = Hello { room: "rooms/lab".into(), resume_token: session.token().clone(), ..Default::default() };
     let mut renewed = ada.open(Hello { sent_sequence: 1, unanswered: false, ..hello }).await.unwrap();

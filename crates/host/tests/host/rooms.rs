@@ -73,7 +73,8 @@ async fn pages_of_rooms_with_the_largest_labels_stay_below_4_mib() {
     let mut page_token = String::new();
     loop {
         let request = ListRoomsRequest { page_size: MAX_PAGE_SIZE, page_token, ..Default::default() };
-        // This client accepts messages of 4 MiB, the default of gRPC.
+        // The test client accepts at most 4 MiB per message, the default of gRPC, so this call fails if a page is
+        // larger.
         let page = ada.rooms().list_rooms(ada.request(request)).await.unwrap().into_inner();
         listed += page.rooms.len();
         page_token = page.next_page_token;

@@ -89,7 +89,7 @@ async fn a_newer_attachment_ends_the_older_stream_and_fences_its_frames() {
     assert_eq!(older.end().await, ErrorReason::Superseded);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 2);
 
-    // The newer stream has been used, so the older stream's resume token is no longer valid.
+    // The session has been used on a newer stream, so the older stream's resume token is no longer valid.
     assert_eq!(refusal(ada.resume("lab", older.token(), 2).await), ErrorReason::Superseded);
     newer.ask(3, send(JOBS, "still here"));
     newer.sent(3).await;

@@ -1,4 +1,4 @@
-//! Admits a session's frames by the handlers of their methods.
+//! Validates each frame of a session by passing it to the handler of its API method.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::queues::consume::MAX_WINDOW;
 use crate::queues::consume::{ClientStream, default_consumer_name};
 use crate::{documents, secrets};
 
-/// Method name that tracing spans use for a send frame.
+/// Method name that tracing spans use for a session frame that sends queue items.
 const SEND_ITEMS: &str = "conclave.v1.QueueService/SendItems";
 
 macro_rules! frames {
@@ -44,7 +44,7 @@ macro_rules! frames {
 
 conclave_proto::for_each_frame!(frames);
 
-/// Admits a request as its unary call would be, and wraps its response into a frame's body.
+/// Validates a frame's request in the same way as a unary call, and wraps its response into a frame's body.
 async fn admit_request<R: Handler + Framed>(ctx: &Context, request: R) -> Result<Admitted<Body>, Fault> {
     let (room_name, target) = handler::resolve(&ctx.claims, &request)?;
     ctx.check_room(&room_name)?;
@@ -73,8 +73,8 @@ impl Session {
         Ok(admitted)
     }
 
-    /// Admits a send of items without options, whose limits were already checked. Most sends target the same queue as
-    /// the previous send; the queue name is then not parsed or authorized again.
+    /// Validates a send whose items have no options; the caller has already checked its limits. Most sends target the
+    /// same queue as the previous send. The queue name is then not parsed or authorized again.
     pub(super) fn admit_plain(&mut self, send: PlainSend) -> Result<Admitted<Body>, Fault> {
         let PlainSend { parent, items, create } = send;
         let queue = match &self.sent_to {
@@ -110,7 +110,8 @@ impl Session {
             },
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
-                // The default name is stable across resumes, because the client keeps its subscription numbers.
+                // The default consumer name contains the subscription number. The client keeps that number when it
+                // resumes the session, so the name stays the same.
                 let unnamed = || {
                     default_consumer_name(
                         &self.ctx.claims.participant,

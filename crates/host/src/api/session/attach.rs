@@ -16,17 +16,17 @@ use crate::faults::{self, Fault};
 use crate::secrets::Secrets;
 use crate::shard::leadership::LeaderState;
 
-/// Identifies a session stream: its room, session and attachment number.
+/// Identifies one stream of a session: the room, the session, and the stream's number within the session.
 #[derive(Debug, Clone)]
 pub struct Attachment {
     pub room: RoomUid,
     pub session: SessionId,
     pub attachment: AttachmentNumber,
-    /// The highest sequence that earlier streams of the session had sent.
+    /// The highest frame sequence number that the client sent on earlier streams of the session.
     pub sent: Sequence,
 }
 
-/// Attaches the stream that began with `hello`, and returns the attachment and the Welcome frame.
+/// Starts or resumes the session that `hello` asks for. Returns the identity of the new stream and the Welcome frame.
 pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Result<(Attachment, v1::Welcome), Fault> {
     let Context { ref shard, ref leading, ref claims, room, .. } = *ctx;
     let now = leading.time.stamp();
@@ -59,7 +59,8 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Resumes a session, or starts a new one if the old one is unknown and no state would be lost.
+/// Resumes a session. If the room does not know the session, starts a new one instead, provided that the client loses
+/// no state by that.
 async fn resume(
     leading: &LeaderState,
     secrets: &Secrets,

@@ -70,7 +70,7 @@ impl Outbound {
         self.try_queue(Waiting { frame, place: None })
     }
 
-    /// Puts a frame of events in the queue.
+    /// Queues a frame of events, unless the queue is full.
     pub fn try_send_events(&self, frame: v1::ServerFrame, place: EventPermit) -> Result<(), SendFailure> {
         self.try_queue(Waiting { frame, place: Some(place) })
     }

@@ -27,7 +27,7 @@ enum PendingReply {
     Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)> },
     /// A read. It starts after all earlier frames are answered, so it sees the session's own writes.
     Read { sequence: Sequence, read: ReadFuture },
-    /// Consecutive Subscribe frames. Their feeds open concurrently once all earlier frames are answered.
+    /// Consecutive Subscribe frames. Their subscriptions open concurrently once all earlier frames are answered.
     Openings(FuturesOrdered<OpeningFuture>),
     /// A reply whose result is already known.
     Known { sequence: Sequence, result: Option<Result<Body, Fault>> },
@@ -123,7 +123,8 @@ impl PendingReplies {
     }
 }
 
-/// Converts an outcome into a reply. The outer error is a refusal of the session itself, which ends the stream.
+/// Converts a command's outcome into the reply to its frame. The inner error refuses only this frame. The outer error
+/// refuses the whole session and ends the stream.
 pub fn reply(ctx: &Context, reply: Reply<Body>, outcome: Outcome) -> Result<Result<Body, Fault>, Fault> {
     match outcome {
         Outcome::Refused(refusal @ (Refusal::Superseded | Refusal::SessionForeign | Refusal::SessionExpired)) => {

@@ -24,12 +24,15 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends all events up to `revision` for subscriptions that are live, or were live on the session's previous host.
+    /// Sends all events up to `revision` for subscriptions that have caught up, here or on the session's previous host.
     ///
-    /// This cannot deadlock with the session's other work. Feeds depend only on the shard and its storage, and a
-    /// reply's revision is already stored. A feed waiting to send a large document waits for another feed of this
-    /// session, which is also polled here. Only a client that does not read delays its own replies, and only until its
-    /// stream ends.
+    /// This cannot deadlock with the session's other work:
+    ///
+    /// - Feeds depend only on the shard and its storage, and the events up to a reply's revision are already stored.
+    /// - A feed may wait for a permit to send a large document. The permit is held by another feed of this session,
+    ///   which this function also polls.
+    ///
+    /// A client that does not read delays only its own replies, and only until its stream ends.
     pub(super) async fn send_events_upto(&mut self, revision: u64) -> Result<(), End> {
         if self.subscriptions.is_empty() || revision == 0 {
             return Ok(());
@@ -42,7 +45,8 @@ impl Session {
             if !self.subscriptions.is_behind(revision) {
                 return Ok(());
             }
-            // A feed is still opening, reading a document, or waiting until another document has been sent.
+            // Some subscription has not yet loaded its events up to `revision`. It is still opening, reading a
+            // document, or waiting until another document has been sent.
             match self.subscriptions.next() {
                 Some((number, next)) => {
                     let place = self.place().await?;
@@ -67,7 +71,8 @@ impl Session {
         match self.termination.unless_terminated(fed).await?? {
             Some(opened) => self.reopened(opened).await,
             None => {
-                // The notification may be for a feed that the caller is not waiting for, so record it.
+                // Record the notification, so that feeds are polled again later. It may have come from a feed that the
+                // caller is not waiting for.
                 self.subscriptions.woken();
                 Ok(())
             }
@@ -129,7 +134,8 @@ impl Session {
         let place = async {
             tokio::select! {
                 biased;
-                // The client is gone, so the queued frames will never release their permits.
+                // Stop waiting if the client is gone. Permits are released when the client reads queued frames, which
+                // will never happen now.
                 () = outbound.closed() => None,
                 place = outbound.place() => place,
             }

@@ -1,10 +1,12 @@
-//! Tracks a session's subscriptions: feeds that share the stream, each identified by a number chosen by the client.
+//! Tracks a session's subscriptions: event feeds that share the stream, each identified by a number chosen by the
+//! client.
 //!
-//! Feeds are polled round-robin, one element each, so that a busy feed does not starve the others. A number is reserved
+//! Feeds are polled round-robin, one batch each, so that a busy feed does not starve the others. A number is reserved
 //! from the Subscribe frame until its feed ends, fails to open, or is unsubscribed.
 //!
-//! Replies wait for the events of a resumed subscription even while it is still opening, so the client sees a change of
-//! hosts only as a pause. Replies wait for a new subscription only once it is live.
+//! A reply is held back until the subscriptions have sent their events up to the reply's revision. A new subscription
+//! holds back replies only once it has caught up. A resumed subscription does so even while it is still opening. The
+//! order of events and replies is thus kept across a change of hosts, which the client sees only as a pause.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -43,7 +45,7 @@ struct Subscription {
     credit: u32,
     /// True if the subscription was live on an earlier stream.
     is_resumed: bool,
-    /// Revision up to which elements have been taken from the feed.
+    /// Revision up to which events have been taken from the feed for sending.
     cursor: u64,
 }
 
@@ -117,7 +119,8 @@ impl Subscriptions {
 
     pub fn end(&mut self, number: u64) {
         self.by_number.remove(&number);
-        // Another feed may have been waiting for a permit that the removed feed held.
+        // Poll the remaining feeds again. The removed feed may have held a permit to load a document, for which another
+        // feed is waiting.
         self.pending = true;
     }
 
@@ -147,12 +150,14 @@ impl Subscriptions {
         next
     }
 
-    /// Returns the next element of a live or resumed subscription that has not reached revision `upto`.
+    /// Returns the next element that must be sent before a reply with revision `upto`. It comes from a caught-up or
+    /// resumed subscription that has not reached that revision.
     pub fn next_due(&mut self, upto: u64) -> Option<Next> {
         self.next_of(|subscription| subscription.is_due_before(upto))
     }
 
-    /// True if a live or resumed subscription may have events up to revision `upto` that its feed has not loaded yet.
+    /// True if a reply with revision `upto` must keep waiting: a caught-up or resumed subscription may have events up
+    /// to that revision that it has not loaded yet.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
             subscription.is_due_before(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)

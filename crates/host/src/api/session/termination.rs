@@ -1,5 +1,5 @@
-//! Watches for the events that make the host end a session stream: leadership is lost, a newer attachment supersedes
-//! the stream, or the room is deleted.
+//! Watches for the events that make the host end a session stream: leadership is lost, the session is resumed on a
+//! newer stream, or the room is deleted.
 
 use std::sync::Arc;
 

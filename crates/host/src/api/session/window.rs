@@ -47,7 +47,7 @@ impl Window {
         if self.open.len() >= MAX_UNACKNOWLEDGED_FRAMES {
             return Err(Fault::window_exceeded());
         }
-        // An empty window must accept a single frame of maximum size.
+        // The byte limit does not apply to an empty window, so that a single frame of maximum size is always accepted.
         if !self.open.is_empty() && self.open_bytes + bytes > MAX_UNACKNOWLEDGED_BYTES {
             return Err(Fault::window_exceeded());
         }

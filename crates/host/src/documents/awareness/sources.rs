@@ -31,7 +31,7 @@ struct Shown<T> {
     bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
-    /// Time of this source's entry in `expiry_checks`.
+    /// Time of the next check whether this source's awareness has expired, as recorded in `expiry_checks`.
     check_at: Timestamp,
 }
 
@@ -41,7 +41,8 @@ pub struct Sources<T> {
     documents: HashMap<Document, BTreeMap<u64, Shown<T>>>,
     /// The documents in which each session has awareness.
     sessions: HashMap<SessionId, BTreeSet<Document>>,
-    /// Time of each source's next expiry check. A newer payload does not change it; the check reschedules itself.
+    /// Time of each source's next expiry check. A newer payload does not move the check. Instead, a check that finds
+    /// the source unexpired schedules a new check.
     expiry_checks: BTreeSet<(Timestamp, Source)>,
     /// Total bytes of all stored payloads.
     bytes: usize,
@@ -84,7 +85,7 @@ impl<T> Sources<T> {
             }
         }
         while self.expiry_checks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
-            // Approximate the least recently updated source by the one with the earliest expiry check.
+            // Evict the source with the earliest expiry check, which is approximately the least recently updated one.
             let oldest = self.expiry_checks.iter().map(|(_, other)| *other).find(|other| *other != source);
             let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
             gone.push(hidden);
@@ -112,7 +113,7 @@ impl<T> Sources<T> {
         Some((source, value))
     }
 
-    /// Removes a session's awareness from all documents. `number` is the session's source number.
+    /// Removes a session's awareness from all documents. `number` identifies the session as a sender of awareness.
     pub fn hide_session(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
         let documents = self.sessions.get(&session).cloned().unwrap_or_default();
         documents.into_iter().filter_map(|document| self.hide(Source { document, number })).collect()
@@ -147,7 +148,7 @@ impl<T> Sources<T> {
         None
     }
 
-    /// Returns the time at which [`Sources::expire_one`] should be called next.
+    /// Returns the time at which the next source may expire, when [`Sources::expire_one`] should be called.
     pub fn next(&self) -> Option<Timestamp> {
         self.expiry_checks.first().map(|(check_at, _)| *check_at)
     }

@@ -1,4 +1,4 @@
-//! Compacts one document by merging its updates into its base.
+//! Compacts one document: merges its recent updates into its base, the single update that holds all earlier content.
 
 use std::sync::Arc;
 
@@ -16,17 +16,17 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Bytes of updates after the base that trigger a document compaction. The threshold is half the base if that is
-/// larger, so a document is rewritten only when a third of it is new.
+/// Size of the uncompacted updates at which a document is compacted. If half the size of the already compacted state is
+/// larger, that is the threshold instead. A large document is thus rewritten only when a third of it is new.
 const TAIL_BYTES: u64 = 64 << 10;
-/// Number of updates after the base that triggers a document compaction regardless of size, because a reader must merge
-/// each one.
+/// Number of uncompacted updates at which a document is compacted, however small they are. Each update costs a reader
+/// one merge.
 const TAIL_UPDATES: u64 = 4_096;
 
 /// Result of a document compaction.
 pub enum Compacted {
     Swapped,
-    /// The document was deleted, or its base changed after it was read.
+    /// The result was discarded, because the document was deleted or its compacted state changed during the merge.
     Overtaken,
 }
 
@@ -43,8 +43,8 @@ pub enum CompactError {
     Write(LocalWriteError),
 }
 
-/// Returns the document's update count if it is due for compaction. A nearly full document is due after any update,
-/// because compacting deleted content frees space for updates that would be refused.
+/// Returns the document's update count if it needs compaction. A document near its size limit needs it after every
+/// update. Compaction frees the space of deleted content, without which further updates would be refused.
 pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, conclave_room::TableError> {
     let (tables, group) = (shard.tables(), shard.group_id());
     let Some(view) = read::document_by_number(&tables, group, room, document)? else { return Ok(None) };
@@ -56,7 +56,7 @@ pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, 
     Ok(is_due.then_some(view.updates))
 }
 
-/// Merges a document's base and its later updates into a new base.
+/// Merges a document's compacted state and its later updates into a new compacted state.
 pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Result<Compacted, CompactError> {
     let whole = DocumentReader::of(shard, room, document);
     let bytes = match whole.header() {
@@ -90,10 +90,10 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
 }
 
 struct Merged {
-    /// Header of the base that the merge started from.
+    /// Metadata of the document's compacted state at the time the merge started.
     from: Option<LocalHeader>,
     base: Bytes,
-    /// Revision of the last update included in the new base.
+    /// Revision of the last update that the new compacted state includes.
     upto: Revision,
 }
 

@@ -9,7 +9,8 @@ use conclave_storage::{EngineError, Family};
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Maximum documents scanned and keys removed per step. A step blocks apply for less than a millisecond.
+/// Maximum number of documents scanned and keys removed per step. A step delays the applying of log entries by less
+/// than a millisecond.
 const STEP: usize = 64;
 
 /// Scans all documents of the shard once. If cancelled, the next sweep does the remaining work.

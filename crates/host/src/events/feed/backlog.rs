@@ -27,9 +27,10 @@ enum Item {
 #[derive(Debug, Default)]
 pub struct Backlog {
     items: VecDeque<Item>,
-    /// Bytes of the waiting items.
+    /// Total bytes of the buffered events.
     bytes: usize,
-    /// Number of parts of the first item that were already taken.
+    /// Number of parts of the first buffered update that were already removed for sending. Only large updates have
+    /// parts.
     parts: u32,
 }
 
@@ -59,7 +60,8 @@ impl Backlog {
         self.push(Item::Update(update));
     }
 
-    /// Queues a gap marker for events lost between `revision` and the next queued item.
+    /// Queues a gap marker, which tells the subscriber that events between `revision` and the next queued event were
+    /// lost.
     pub fn push_gap(&mut self, revision: Revision, gap: v1::Gap) {
         self.push(Item::Gap(revision, gap));
     }
@@ -73,17 +75,18 @@ impl Backlog {
         self.items.is_empty()
     }
 
-    /// True if the backlog holds enough to fill one element.
+    /// True if enough events are buffered to fill one batch for the subscriber.
     pub fn is_full(&self) -> bool {
         self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS
     }
 
-    /// Returns the revision up to which all items have been taken, or `None` if the backlog is empty.
+    /// Returns the revision just before the first buffered event, or `None` if nothing is buffered. All events up to
+    /// that revision have been removed for sending.
     pub fn taken_to(&self) -> Option<Revision> {
         self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
     }
 
-    /// Removes and returns as many events as fit in one element.
+    /// Removes and returns as many events as fit in one batch.
     pub fn next(&mut self) -> Option<Next> {
         let mut batch = EventBatch::default();
         while let Some(first) = self.items.front() {
@@ -93,7 +96,8 @@ impl Backlog {
             match first {
                 Item::Event(_, event) => batch.push(event),
                 Item::Update(update) if update.bytes.len() > PART_BYTES => {
-                    // The batch is empty here, because this update is larger than an element.
+                    // The batch is empty here: an update that is split into parts is too large to share a batch with
+                    // earlier events.
                     batch.push(&update.part(self.parts));
                     self.parts += 1;
                     if self.parts as usize * PART_BYTES < update.bytes.len() {

@@ -1,10 +1,10 @@
 //! Feed of one document: first the content that the subscriber is missing, then live updates and awareness.
 //!
 //! ```text
-//!            a turn is free       the shard has read it        all was sent
+//!           a permit is free      the shard has read it        all was sent
 //!  Waiting ────────────────► Reading ───────────► Sending ───────────► Following
 //!     ▲                                                                   │
-//!     └───────────────── the ring has moved past ─────────────────────────┘
+//!     └───────────────── unread events were evicted ──────────────────────┘
 //! ```
 //!
 //! The first sync starts from the subscriber's state vector or revision. A subscriber that falls behind syncs again
@@ -43,7 +43,7 @@ pub struct DocumentFeed {
     path: DocumentPath,
     /// The subscriber's initial state; used until the first sync has been sent completely.
     first: ClientState,
-    /// Position of the feed; meaningful only after the first sync.
+    /// Position of the feed; meaningful only after the initially missing content was sent.
     cursor: Cursor,
     joined_once: bool,
     said_live: bool,
@@ -59,7 +59,8 @@ enum Phase {
 }
 
 impl DocumentFeed {
-    /// Finds or creates the document. Joins its channel before storage is read, so that no event is missed.
+    /// Finds or creates the document. Subscribes to its live events before storage is read, so that no event falls
+    /// between the two.
     pub async fn open(
         at: FeedContext,
         path: DocumentPath,
@@ -170,8 +171,8 @@ impl DocumentFeed {
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
         self.path = view.ok_or_else(|| self.gone())?.path;
-        // A subscriber that syncs by revision has its own session's updates. One that syncs by vector may have lost
-        // them.
+        // Decide whether to send the updates that the subscriber's own session pushed. A subscriber that resumes from a
+        // revision still has them. A subscriber that sends a state vector may have lost them, so it gets them too.
         let by_vector = !self.joined_once && matches!(self.first, ClientState::Vector(_));
         let mut backlog = Backlog::default();
         for JoinedUpdate { revision, time, participant, session, update, state } in updates {
@@ -189,7 +190,8 @@ impl DocumentFeed {
         Ok(Phase::Sending { backlog, revision, vector, _turn: turn })
     }
 
-    /// Returns the next element of the backlog. The cursor advances only after the whole backlog was sent.
+    /// Returns the next batch of the updates that were read from storage. The feed's cursor advances only after all of
+    /// them were sent.
     fn send(
         &mut self,
         mut backlog: Backlog,
@@ -239,7 +241,8 @@ impl DocumentFeed {
             match self.listening.take(ELEMENT_BYTES, |_| true, &mut taken) {
                 Taken::Nothing => return Ok(Followed::Nothing),
                 Taken::Ended => return Err(self.ended()),
-                // Missed updates are reread from storage; only awareness events are lost.
+                // The feed fell behind. It reads the missed updates from storage. Missed awareness events are lost,
+                // because they are not stored.
                 Taken::Behind { dropped } => {
                     let gap = (dropped > 0).then(|| Element::dropped(self.cursor.sent(), dropped));
                     return Ok(Followed::Behind(gap));
@@ -267,9 +270,11 @@ impl DocumentFeed {
     }
 }
 
-/// Refuses a subscriber that holds a copy of a document that was deleted or renamed from this path. Otherwise a
-/// reconnecting editor would recreate the deleted document or put its text into a new one, and a resuming client would
-/// mix a new document with its old copy.
+/// Refuses a subscriber that holds a copy of a document that was deleted or renamed from this path. This prevents two
+/// mistakes:
+///
+/// - A reconnecting editor would recreate the deleted document, or put its text into a new one.
+/// - A resuming client would mix a new document with its old copy.
 async fn refuse_copy_of_former(
     at: &FeedContext,
     path: &DocumentPath,
@@ -279,12 +284,14 @@ async fn refuse_copy_of_former(
     if !has_copy_of_former(at, path, vector, after)? {
         return Ok(());
     }
-    // A deposed leader may be stale, and a wrong refusal would make the editor discard its copy.
+    // Confirm leadership and check again before refusing. A deposed leader may have outdated state, and a wrong refusal
+    // would make the editor discard its copy.
     at.shard.read_barrier().await?;
     if has_copy_of_former(at, path, vector, after)? { Err(Fault::document_gone(path.as_str())) } else { Ok(()) }
 }
 
-/// True if the subscriber's state vector or revision shows that its copy is of a former document at this path.
+/// True if the subscriber's state vector or revision shows that it holds a copy of a document that was deleted or
+/// renamed from this path.
 fn has_copy_of_former(at: &FeedContext, path: &DocumentPath, vector: &Clocks, after: Revision) -> Result<bool, Fault> {
     let (tables, group) = (at.shard.tables(), at.shard.group_id());
     if !vector.is_empty() && read::is_copy_of_former_document(&tables, group, at.room, path, vector).map_err(broken)? {
@@ -299,6 +306,7 @@ fn has_copy_of_former(at: &FeedContext, path: &DocumentPath, vector: &Clocks, af
 enum Followed {
     Nothing,
     Element(Element),
-    /// The feed fell behind the ring buffer. Contains a gap marker if awareness events were dropped.
+    /// Events left the in-memory buffer before the feed read them. Contains a gap marker if awareness events were among
+    /// them.
     Behind(Option<Element>),
 }

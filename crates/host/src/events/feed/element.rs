@@ -8,15 +8,16 @@ use conclave_types::Revision;
 
 use crate::events::hub::PublishedEvent;
 
-/// Maximum bytes of events in one element, unless a single event is larger.
+/// Maximum bytes of events in one batch that a feed returns, unless a single event is larger.
 pub const ELEMENT_BYTES: usize = 64 << 10;
-/// Maximum number of events read from storage for one element.
+/// Maximum number of events that a feed reads from storage for one batch.
 pub const ELEMENT_EVENTS: usize = 256;
 
-/// One element of a feed.
+/// One unit that a feed sends to its subscriber: a batch of events or a marker.
 #[derive(Debug)]
 pub struct Element {
-    /// Revision up to which all events have been sent after this element; 0 while there is no such revision.
+    /// Revision up to which the subscriber has all events once it receives this element; 0 if there is no such revision
+    /// yet.
     pub revision: u64,
     pub body: ElementBody,
 }
@@ -53,7 +54,7 @@ impl Element {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor {
     sent: Revision,
-    /// Events up to this revision were read from storage; the ring buffer may hold duplicates of them.
+    /// Events up to this revision were read from storage. They are skipped if they arrive again as live events.
     pub stored: Revision,
 }
 
@@ -68,8 +69,8 @@ impl Cursor {
         self.sent
     }
 
-    /// Batches events taken from the ring buffer, skipping those already read from storage, and advances the cursor.
-    /// `taken` must contain whole revisions.
+    /// Builds a batch from live events and advances the cursor. Skips events that were already read from storage. For
+    /// each revision in `taken`, it must contain all events of that revision.
     pub(super) fn batch(&mut self, taken: &[Arc<PublishedEvent>]) -> EventBatch {
         let mut batch = EventBatch::default();
         let fresh = |event: &&Arc<PublishedEvent>| event.revision == Revision(0) || event.revision > self.stored;

@@ -24,7 +24,7 @@ pub struct MessagesFeed {
 }
 
 impl MessagesFeed {
-    /// Opens the feed. Joins the channel before storage is read, so that no message is missed.
+    /// Opens the feed. Subscribes to live messages before storage is read, so that no message falls between the two.
     pub fn open(at: FeedContext, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Messages, &wake);
         MessagesFeed { at, listening, cursor: Cursor::at(after), caught_up: false, said_live: false }
@@ -68,7 +68,8 @@ impl MessagesFeed {
         let after = self.cursor.sent();
         let stored = read::messages(&tables, group, self.at.room, after, ELEMENT_EVENTS, ELEMENT_BYTES);
         let stored = stored.map_err(broken)?;
-        // Read the trim position last, so that it covers any trimming before the messages were read.
+        // Read how far the log was trimmed only after reading the messages. Any message that was trimmed before that
+        // read is then reported as a gap.
         let trimmed_to = read::message_log(&tables, group, self.at.room).map_err(broken)?.trimmed_to;
         if after < trimmed_to {
             self.cursor = Cursor::at(trimmed_to);
@@ -83,14 +84,15 @@ impl MessagesFeed {
             .filter(|message| !self.at.is_own(message.session))
             .for_each(|message| batch.push(&encoded(message)));
         match batch.is_empty() {
-            // All messages in this batch were sent by the subscriber itself.
+            // Every message that was read came from the subscriber's own session and was filtered out. More may follow.
             true if !stored.is_empty() => self.catch_up_later(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
     }
 
-    /// Returns an empty element that only reports progress, so that the work of one pull stays bounded.
+    /// Returns an empty batch that only reports the revision reached. Returning here, instead of reading on, limits the
+    /// work of one call.
     fn catch_up_later(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }

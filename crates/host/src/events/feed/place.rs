@@ -24,8 +24,8 @@ pub struct FeedContext {
 }
 
 impl FeedContext {
-    /// Checks that the room exists and has reached revision `after`. Uses a read barrier, because a deposed leader may
-    /// be stale.
+    /// Checks that the room exists and has reached revision `after`. Confirms leadership with a read barrier first,
+    /// because a deposed leader may not know the newest revisions.
     pub(super) async fn check_cursor(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;

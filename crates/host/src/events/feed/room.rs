@@ -1,7 +1,7 @@
 //! Feed of all events of a room, in revision order.
 //!
-//! The feed first merges missed events from storage by revision ([`history`]). It then sends the participants and
-//! `Live`, and continues with the room's channel, filtered by topics and permissions.
+//! The feed first reads missed events from storage, in revision order ([`history`]). It then sends the participants and
+//! the `Live` marker. After that it passes on the room's new events, filtered by topics and permissions.
 
 mod history;
 mod topics;
@@ -49,7 +49,7 @@ impl Phase {
 }
 
 impl RoomFeed {
-    /// Opens the feed. Joins the channels before storage is read, so that no event is missed.
+    /// Opens the feed. Subscribes to live events before storage is read, so that no event falls between the two.
     pub fn open(at: FeedContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
@@ -90,8 +90,8 @@ impl RoomFeed {
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
                     let batch = match self.came_into_view(&taken) {
-                        // The document's existing content must be sent before its rename event, so catch up from
-                        // storage.
+                        // A rename made a document visible to this subscriber, which needs the document's content
+                        // before the rename event. Send only the events before the rename, then catch up from storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])
@@ -106,8 +106,8 @@ impl RoomFeed {
         }
     }
 
-    /// Returns the index of the first event that renames a document from a forbidden path to one that the subscriber
-    /// may open.
+    /// Returns the index of the first event that makes a document visible to the subscriber: a rename from a path that
+    /// it may not open to one that it may.
     fn came_into_view(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open(path);
         let place = taken.iter().position(|event| match &event.about {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of documents that one stream's feeds hold at once: one being sent and one being read.
+/// Maximum number of whole documents that one stream's subscriptions hold in memory at once: one being sent and one
+/// being read.
 const MAX_CONCURRENT: usize = 2;
 
 #[derive(Debug, Clone)]
@@ -25,8 +26,8 @@ impl DocumentPermits {
         self.0.available_permits() > 0
     }
 
-    /// Acquires a permit if one is free. A feed that gets none retries on its next poll; no wake-up is needed, because
-    /// a permit is released together with an element.
+    /// Acquires a permit if one is free. A feed that gets none tries again on its next poll. It needs no wake-up:
+    /// another feed releases its permit only as it returns a batch, after which the stream polls its feeds again.
     pub fn take(&self) -> Option<DocumentPermit> {
         self.0.clone().try_acquire_owned().ok()
     }

@@ -88,9 +88,11 @@ fn dropped_events_are_counted_per_intended_recipient() {
     say(&|| Audience::All);
     assert_eq!(revisions(&mut quick).1.len(), EACH);
     say(&|| only(2));
-    // These stored events evict all earlier ones from the ring and do not count as dropped.
+    // Fill the ring buffer with events that have a revision. They evict all earlier events. They do not count as
+    // dropped themselves, because listeners can read them from storage.
     hub.publish(ROOM, Channel::Ephemeral, (1..=RING_EVENTS as u64).map(|n| event(n, None, Audience::All)));
-    // These events are still in the ring when the slow listeners read it, and are skipped.
+    // These events are not evicted. The slow listeners still lose them, because a listener that fell behind skips to
+    // the end of the ring buffer.
     say(&|| Audience::All);
     let behind = |listening: &mut ListenerHandle| match revisions(listening) {
         (Taken::Behind { dropped }, _) => dropped as usize / EACH,

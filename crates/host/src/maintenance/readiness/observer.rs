@@ -82,7 +82,8 @@ impl Observer {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
         let heard = self.heard_nodes();
-        // A replica that was assigned to a lost store does not exist on this host.
+        // Ignore an open replica unless the table lists it under this host's current store and with the same id. A
+        // replica that the table lists in a lost store counts as missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
             let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
             let status = |found: &Group| GroupStatus { committed: found.cluster_committed(), ..found.status() };
@@ -109,7 +110,8 @@ fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView
     let voters = status.voters.iter();
     let present = voters.filter(|(id, peer)| **id == status.replica || is_heard(peer)).count();
     let hears_majority = match &status.leadership {
-        // Only the leader sends entries, and followers need not be connected to each other.
+        // A follower checks only its contact with the leader. It receives entries from no other replica, and need not
+        // be connected to other followers.
         Leadership::Follower { leader: Some((_, peer)), .. } => is_heard(peer),
         Leadership::Follower { leader: None, .. } | Leadership::Leader { .. } | Leadership::Stopped => {
             2 * present > status.voters.len()

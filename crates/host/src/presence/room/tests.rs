@@ -124,7 +124,8 @@ fn attaching_under_a_name_in_use_is_refused() {
         by_session("ada", BOB),
         by_call("ada", None),
         by_call("ada", Some(uid(9))),
-        // A different identity can request the same name: both `a` and a token named `a#x` may attach as `a#x`.
+        // Even `replace` cannot take a name from another identity. Two identities can want the same name: tokens named
+        // `a` and `a#x` may both attach as `a#x`.
         AttachRequest { identity: name("eve"), replace: true, ..by_session("ada", BOB) },
     ];
     for attaching in refused {
@@ -156,7 +157,7 @@ fn the_same_identity_may_take_a_name_over() {
     assert!(changes.iter().all(|change| change.by == Some(BOB)), "the one who lost the name is told");
     let kinds: Vec<_> = changes.iter().map(|change| (change.kind, change.participant.uid)).collect();
     assert_eq!(kinds, [(ChangeKind::Detached, uid(1)), (ChangeKind::Attached, uid(2))]);
-    // The replaced session has no participant, so ending it removes nothing.
+    // Ada's session has lost its participant to Bob's session, so ending her session removes nothing.
     room.session_left(later, ADA);
     assert_eq!(names(&room, later), ["ada"]);
 }
@@ -283,12 +284,13 @@ fn new_watcher_gets_the_last_published_participants() {
     let mut room = RoomPresence::default();
     room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
-    // An unpublished attach and update. The snapshot omits both, so nothing needs retracting if they are undone.
+    // Bob attaches and Ada changes an attribute, but neither change is published yet. A new watcher's snapshot must
+    // omit both: if they were undone before the next batch, no event would correct the snapshot.
     room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
     room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     assert!(room.last_published(None).all(|attached| attached.attributes.is_empty()));
-    // An unpublished departure is not reflected either.
+    // Ada leaves. New watchers still see her, because her departure is not published yet.
     room.session_left(START, ADA);
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     let now = START.plus_ms(BATCH_INTERVAL_MS);
@@ -309,7 +311,8 @@ fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
-    // Another session takes the name. Ada will receive that event, but still not her own departure.
+    // Bob's session takes the name "ada". Ada's snapshot must be empty: she will get an event for Bob's attach, but
+    // none for her own departure.
     let bob = AttachRequest { name: name("ada"), ..by_session("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);

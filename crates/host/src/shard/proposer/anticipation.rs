@@ -1,20 +1,23 @@
 //! Lets leases and acks wait briefly for a send that is about to arrive, so that they share its log entry.
 //!
-//! A sender with one call at a time and a consumer cause two or three small entries for each call, and a small entry costs
-//! as many messages and syncs as a large one. The next send also has to wait behind them.
+//! Consider a queue with a consumer, and a sender that makes one call at a time. Without waiting, each call leads to
+//! two or three small log entries: for the send, the lease and the ack. A small entry costs as many Raft messages and
+//! disk syncs as a large one. The next send also has to wait behind these entries.
 //!
-//! The next send is expected one interval after the last. Where that guess fails, as when the send depends on the delivery
-//! that is waiting, fewer and fewer entries wait.
+//! The time of the next send is predicted from the interval between the last two sends. The prediction can fail, for
+//! example if the sender waits for the very delivery that is being held back. The more often it fails, the fewer
+//! entries wait.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum wait, as a multiple of the last entry's latency and as a duration. A reply plus the next call take about one
-/// such latency.
+/// Maximum time that an entry waits for a send: this multiple of the last log entry's latency, but at most `MAX_WAIT`.
+/// A sender needs about one such latency to receive its reply and make its next call.
 const WAIT_ENTRIES: u32 = 2;
 const MAX_WAIT: Duration = Duration::from_millis(10);
-/// Upper limit of the penalty. After a wait that no send ended, the next `penalty / 2` entries do not wait.
+/// Upper limit of the backoff counter `penalty`. After an entry has waited for a send in vain, the next `penalty / 2`
+/// entries do not wait.
 const MAX_PENALTY: u32 = 128;
 
 /// The recent sends and waits of one shard.
@@ -24,7 +27,8 @@ pub(super) struct Anticipation {
     next_send: Option<Instant>,
     longest_wait: Duration,
     waiting_until: Option<Instant>,
-    /// Backoff counter. Failed waits raise it faster than successful waits lower it.
+    /// Backoff counter. It rises when an entry waits for a send in vain. It falls, more slowly, when the send arrives
+    /// in time.
     penalty: u32,
     /// Number of upcoming entries that must start without waiting.
     skipped_waits: u32,
@@ -46,7 +50,8 @@ impl Anticipation {
         self.longest_wait = MAX_WAIT.min(took * WAIT_ENTRIES);
     }
 
-    /// Returns the time until which an entry of only leases and acks should wait, or none if it should begin now.
+    /// Returns the time until which a log entry that has only leases and acks should wait for a send to join it.
+    /// Returns `None` if the entry should be proposed now.
     pub(super) fn wait_until(&mut self, now: Instant) -> Option<Instant> {
         match self.waiting_until {
             Some(until) if now < until => {}
@@ -74,7 +79,8 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// Returns the state after two sends, and the time at which the entry of the second ended.
+    /// Simulates two sends that are `interval` apart. Returns the resulting state and the time at which the second
+    /// send's log entry completed.
     fn after_sends(interval: Duration, entry: Duration) -> (Anticipation, Instant) {
         let (mut anticipation, first) = (Anticipation::default(), Instant::now());
         anticipation.send_arrived(first);
@@ -106,7 +112,8 @@ mod tests {
         assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
     }
 
-    /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited.
+    /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited for the
+    /// next send.
     fn waits(is_in_vain: impl Fn(usize) -> bool) -> usize {
         let (mut anticipation, mut now) = after_sends(3 * MS, MS);
         let mut waits = 0;

@@ -135,7 +135,8 @@ async fn read_only_token_cannot_edit_or_patch_a_document() {
     assert_eq!(ada.json().await, r#"{"text":"text"}"#);
 }
 
-/// Encodes a nested reply: a map by client 1 under the previous reply's key `answer`, with a word under `says`.
+/// Encodes an update by Yjs client 1 that nests the document one level deeper. It inserts a map under the key `answer`
+/// of the previous map, and a word under the new map's key `says`.
 fn reply(number: u64) -> Vec<u8> {
     let clock = |clock: u64| if clock < 128 { vec![clock as u8] } else { vec![clock as u8 | 0x80, (clock >> 7) as u8] };
     let inside = |parent: u64| [&[0, 1][..], &clock(parent)].concat();

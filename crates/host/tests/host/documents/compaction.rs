@@ -125,7 +125,7 @@ async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state(
     assert!(since_the_beginning.states > 0);
     assert_same(&reader, &author, "by a cursor from before what is kept");
 
-    // A reader that has everything up to the deleting update receives only one update.
+    // A reader that resumes after the deletion receives only the one later update, not the full state.
     let mut since_the_deletion = ada.open_document(after(newest)).await.unwrap();
     since_the_deletion.until_live(&mut replica(5)).await;
     assert_eq!((since_the_deletion.states, since_the_deletion.updates), (0, 1));

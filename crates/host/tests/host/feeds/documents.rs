@@ -81,7 +81,8 @@ async fn slow_document_subscriber_converges_to_the_same_text() {
     let mut merging = [Merging::new(), Merging::new()];
     slow.follow(1, 1, &name(PLAN), 0).await;
     quick.follow(1, 1, &name(PLAN), 0).await;
-    // Write more than the channel's ring buffer and all transport buffers hold. One update is split into parts.
+    // Write more than the host's buffer of recent events and all transport buffers hold. One update is large enough to
+    // be split into parts.
     write(&mut author_stream, &mut author, 1..=1, 400_000).await;
     write(&mut author_stream, &mut author, 2..=300, 30_000).await;
     for (stream, merging) in [&mut quick, &mut slow].into_iter().zip(&mut merging) {

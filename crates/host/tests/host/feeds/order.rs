@@ -60,7 +60,7 @@ async fn every_event_comes_before_the_reply_of_its_revision() {
     const POSTS: u64 = 400;
     let others = tokio::spawn(async move { other.post_many(1..=POSTS, 3_500).await });
     for sequence in 3..3 + POSTS {
-        // Interleave reads with the posts; the reads see very recent writes.
+        // Make every eighth frame a read. Its reply can have the revision of a write that was applied just before.
         own.ask(sequence, if sequence % 8 == 0 { get_room() } else { post("mine") });
     }
     let (mut seen, mut replies) = ([BTreeSet::new(), BTreeSet::new()], Vec::new());
@@ -92,10 +92,10 @@ async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
     own.follow(1, 1, LOG, 0).await;
-    // Post more than the connection buffers, but less than the channel's ring buffer holds.
+    // Post more data than the connection can buffer, but less than the host's in-memory buffer of recent events holds.
     let others = other.post_many(1..=900, 3_500).await;
     own.ask(2, post("mine"));
-    // Wait until another session sees the post, before the subscriber reads anything.
+    // The subscriber reads nothing yet. First use another session to wait until the subscriber's post is applied.
     let mut reader = ada.begin("lab").await.unwrap();
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.is_empty() {
         reader.events_until(1, others.last().unwrap() + 1).await;
@@ -160,13 +160,14 @@ async fn slow_client_gets_resumed_subscription_events_before_its_reply() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
-    // Post more than the event permits allow, so the reply and later frames wait until the client reads.
+    // Post more than the session's outgoing queue of event frames holds. The replies below must then wait until the
+    // client reads.
     let others = other.post_many(1..=900, 3_500).await;
     session.ask_for_subscription(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
     session.ask(3, post("mine too"));
-    // Wait until another session sees both posts, before this session reads anything.
+    // This session reads nothing yet. First use another session to wait until both of its posts are applied.
     let mut reader = ada.begin("lab").await.unwrap();
     let upto = others.last().unwrap() + 2;
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.len() < 2 {
@@ -214,7 +215,7 @@ async fn invalid_subscription_is_refused_and_its_number_stays_free() {
     session.ask_for_subscription(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
-    // A subscription resumed by a gateway gets a response only if it fails.
+    // Sequence number 0 marks a subscription that a gateway resumes. The host responds to it only if it fails.
     session.ask_for_subscription(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
     session.ask_for_subscription(0, 2, subscribe(LOG, 0));

@@ -91,7 +91,7 @@ fn as_history(events: &[v1::Event]) -> Vec<v1::Event> {
             }
         }
     }
-    // This test never reuses a path.
+    // Remove the updates of deleted documents. Their paths identify them, because this test never reuses a path.
     history.retain(|event| match &event.kind {
         Some(Kind::DocumentUpdate(update)) => !gone.contains(&update.document),
         _ => true,

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::{LAB, LOG, revisions};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
-/// More messages than the channel's ring buffer and all transport buffers can hold.
+/// More messages than the host's buffer of recent events and all transport buffers can hold.
 const MANY: u64 = 12_000;
 const BODY_BYTES: usize = 1 << 10;
 

@@ -111,7 +111,8 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
     let (mut done, crashes) = ada.empty_queue(10).await;
     done.sort_by_key(|body| body.parse::<u32>().unwrap());
     assert_eq!(done, ["1", "2", "4", "5", "6", "7", "9", "10"]);
-    // The first crash is not blamed on one item, because the worker held other items too.
+    // Item 3 crashes the worker twice. The first crash does not count against it, because the worker held several items
+    // and any of them could have been the cause.
     assert_eq!(crashes, BTreeMap::from([("deadly 3".to_owned(), 2), ("deadly 8".to_owned(), 1)]));
     let dead: Vec<_> = ada.dead().await.into_iter().map(|(body, _)| body).collect();
     assert_eq!(dead, ["deadly 3", "deadly 8"]);
@@ -138,7 +139,7 @@ async fn unreported_crash_costs_no_attempt_and_the_next_one_does() {
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     assert_eq!(ids(&first.take(1).await), [(1, 1)]);
-    // The gateway stops at the same time and reports nothing.
+    // Simulate a crash of both the worker and its gateway: the stream is dropped, and no disconnect is reported.
     drop(first);
     let second = ada.start_worker("second", 1).await;
     assert_eq!(ids(&second.held), [(1, 1)], "same attempt");
@@ -209,7 +210,8 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
     let take = v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request(JOBS, LONG, SHORT_LEASE) };
     let lease = async {
         ada.until_waiting(1).await;
-        // The items are isolated for 20 seconds.
+        // Once both leases have expired, the items count as suspects for 20 seconds. Time out before that, so that the
+        // item must be delivered while it is still a suspect.
         timeout(Duration::from_secs(10), ada.receive(receive_request(JOBS, LONG, LONG_LEASE))).await
     };
     tokio::select! {
@@ -222,7 +224,8 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
 async fn crash_of_a_worker_with_threads_costs_no_attempt() {
     let (_cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    // Leases that expire within half a lease length of each other count as one crash.
+    // Use long leases, so that all three expire within half a lease length of each other. The host then counts them as
+    // one crash.
     let lease = 3 * SHORT_LEASE;
     for thread in 1..=3 {
         let taken = ada.receive(by(WORKER, receive_request(JOBS, NO_WAIT, lease))).await.unwrap();

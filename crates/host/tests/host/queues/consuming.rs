@@ -142,7 +142,8 @@ async fn credit_sent_while_the_subscription_opens_is_applied() {
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
-    // The same holds when a gateway resends both frames on resume.
+    // Credit is also applied when a gateway resumes a subscription and resends the Subscribe and Credit frames
+    // together.
     session.ask_for_subscription(0, 4, Asked::Subscribe(subscribe("another", 1)));
     session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
@@ -233,7 +234,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     let token = session.token().clone();
     let (ada, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
-    // Resend the credit, as a gateway does.
+    // Resume the subscription and repeat its earlier flow-control credit, as a gateway does.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
     resumed.ask_for_subscription(0, 1, Asked::Subscribe(asked));
     assert_eq!(ids(&resumed.held(1).await), ids(&of_session));
@@ -258,7 +259,8 @@ async fn closed_streams_deliveries_stay_leased_until_they_expire() {
     assert_eq!(back[0].id.unwrap().attempt, 2);
 }
 
-/// A lease still queued behind other writes when its stream closes must reach the consumer's next stream.
+/// Covers a stream that closes while its lease command still waits behind other writes. The leased item must reach the
+/// consumer's next stream.
 #[tokio::test]
 async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     const ROUNDS: u64 = 20;
@@ -282,7 +284,8 @@ async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     for round in 1..=ROUNDS {
         ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
         drop(consuming);
-        // Leases last longer than the test, so a delivery lost between two streams would never be redelivered.
+        // Reconnect, and check that the item reaches the new stream. Lease expiry cannot hide a delivery that was lost
+        // between the two streams, because leases last longer than the test.
         consuming = ada.consume(consume("worker", 8)).await.unwrap();
         let mut taken = std::mem::take(&mut consuming.held);
         if taken.is_empty() {
@@ -367,7 +370,7 @@ async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
     idle.take(1).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    // Either consumer may have leased either item; both end up waiting.
+    // Delete the room while both consumers wait. It does not matter which of them leased which item.
     ada.delete_room("lab").await.unwrap();
     for consuming in [&mut idle, &mut full] {
         let end = loop {

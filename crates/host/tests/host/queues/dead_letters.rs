@@ -109,7 +109,8 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
         assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
-    // Items that are not dead letters have no default destination to move to.
+    // Without a destination, a move returns dead letters to their source queue. An ordinary item has no source queue
+    // and is not moved.
     ada.send(batch(JOBS, vec![item("alive")])).await.unwrap();
     let moved = ada.move_items(JOBS, "").await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (0, 1));
@@ -164,7 +165,8 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     assert_eq!(session.refused(1).await, ErrorReason::ScopeMissing);
     assert_eq!(refusal(guest.move_items(JOBS, OTHER).await), ErrorReason::ScopeMissing);
     guest.update_queue(JOBS, v1::QueueSettings { max_attempts: Some(1), ..dead_letters_to("") }).await.unwrap();
-    // The queue's default dead-letter queue works without permission to send to it.
+    // The guest may not send to the queue's default dead-letter queue, but items that it nacks too often are still
+    // moved there.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     let taken = guest.take_one("guest").await;
     guest.nack(nack(&taken)).await.unwrap();

@@ -54,7 +54,7 @@ async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
     let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
-    // Ada waits first, but is at her delivery limit.
+    // Ada starts to wait before Bob. She already holds as many deliveries as she may, so Bob must get the next item.
     let mut full = waiting(&ada).await;
     let mut free = waiting(&bob).await;
     ada.send(batch(JOBS, vec![item("two"), item("three")])).await.unwrap();

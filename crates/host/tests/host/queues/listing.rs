@@ -28,12 +28,14 @@ fn body(item: &v1::QueueItem) -> &str {
     std::str::from_utf8(&item.content.as_ref().expect("an item has content").body).expect("text")
 }
 
-/// In the live store, an acknowledgement could remove an item between the scan that finds it and the read of its record.
+/// Listing needs a snapshot. In the live store, an ack could remove an item after the scan has found it and before its
+/// record is read.
 #[tokio::test]
 async fn items_are_listed_from_a_snapshot() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
-    // Background tasks scan too, so one listing without a scan of the live store is the proof.
+    // Check that listing scans a snapshot, not the live store. Background tasks also scan the live store and raise the
+    // counter, so retry until one listing leaves it unchanged.
     for _ in 0..100 {
         let before = cluster.engine(0).live_scans();
         assert_eq!(pages(&ada, ItemState::Ready, 10).await.concat().len(), 1);
@@ -145,7 +147,8 @@ async fn malformed_item_page_token_is_refused() {
         let request = v1::ListItemsRequest { parent: JOBS.into(), page_token: page_token.into(), ..Default::default() };
         assert_eq!(refusal(ada.look(request).await), ErrorReason::FieldInvalid, "{page_token}");
     }
-    // Any well-formed token is accepted as a position, which is harmless.
+    // The host accepts any well-formed page token, even one that it did not issue. That is harmless, because a token is
+    // only a position in the queue.
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     for page_token in ["00", "ff", "ffffffffffffffffff"] {
         for state in [ItemState::Ready, ItemState::Leased, ItemState::Delayed, ItemState::Grouped] {

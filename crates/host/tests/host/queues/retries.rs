@@ -86,8 +86,8 @@ fn are_the_same(outcomes: &[Body], again: &[Body]) {
     assert_eq!(outcomes.len(), again.len());
     for (outcome, again) in outcomes.iter().zip(again) {
         match (outcome, again) {
-            // Compare only revisions: the reply shows the queue's current state, and it has since been changed and
-            // deleted.
+            // Compare only the revisions. A repeated reply shows the queue's current state, which differs from the
+            // first reply: the queue has since been changed and deleted.
             (Body::CreateQueue(first), Body::CreateQueue(again)) => assert_eq!(first.revision, again.revision),
             (Body::UpdateQueue(first), Body::UpdateQueue(again)) => assert_eq!(first.revision, again.revision),
             (first, again) => assert_eq!(first, again),

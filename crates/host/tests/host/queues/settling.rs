@@ -130,7 +130,8 @@ async fn item_is_not_delivered_after_its_time_to_live() {
     let held = ada.take_one("ada").await;
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
     assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["stays"]);
-    // The consumer may still settle an expired item that it holds; a nack then deletes the item.
+    // The item's time to live has ended while it was leased. Its consumer may still ack or nack it, and a nack then
+    // deletes the item.
     assert_eq!(ada.nack(nack(&held)).await.unwrap(), [AckResult::Acked]);
     assert!(ada.receive(up_to(JOBS, 10)).await.unwrap().is_empty());
     let queue = ada.queue(JOBS).await.unwrap();

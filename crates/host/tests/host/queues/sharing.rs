@@ -128,7 +128,8 @@ async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
     ada.ack_all(&consuming.held).await;
     assert_eq!(ids(&consuming.take(4).await), [(5, 1), (6, 1), (7, 1), (8, 1)], "and is full again");
 
-    // Deliveries of unnamed receives belong to no stream, even one named after the participant.
+    // Receive two items without a consumer name. A stream must not take over these deliveries, even if its consumer has
+    // the same name as the participant.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..up_to(JOBS, 1) };
     assert_eq!(ada.receive(unnamed).await.unwrap().len() + ada.receive(up_to(JOBS, 1)).await.unwrap().len(), 2);

@@ -1,9 +1,9 @@
-//! Reads a room's history after a revision by merging the stored records of each kind.
+//! Reads a room's past events after a given revision from storage.
 //!
-//! A history ends at the revision that the room had when it was started. It merges four sources by revision: the
+//! Reading ends at the revision that the room had when reading began. Four sources are merged in revision order: the
 //! message log, the changes of document names, the latest state of each queue, and the updates of each document. Each
-//! step reads from one view of the store, so a document compaction cannot happen between reading a header and its
-//! updates. Between steps only positions and a small read-ahead buffer are held.
+//! step reads from one snapshot of the store, so a document compaction cannot happen between reading a document's
+//! metadata and reading its updates. Between steps only positions and a small read-ahead buffer are held.
 //!
 //! Cost: one initial read of each document and queue of the room; then one read per 64 updates of a document, or one
 //! per update if the updates of very many documents are interleaved.
@@ -33,11 +33,12 @@ use crate::shard::tables::EngineTables;
 use documents::Documents;
 
 pub struct History {
-    /// The room's revision when this history was started.
+    /// The room's revision when reading began. Later events are not read.
     upto: Revision,
-    /// All events up to this revision were added to the backlog.
+    /// All events up to this revision were read and buffered for sending.
     read_to: Revision,
-    /// Revision up to which document name changes were trimmed, if that gap is not yet reported to the subscriber.
+    /// Revision up to which the stored changes of document names were trimmed. `None` if the subscriber missed none of
+    /// them, or has already been sent the gap marker.
     forgotten: Option<Revision>,
     messages: Option<Messages>,
     changes: VecDeque<StoredDocumentChange>,
@@ -47,7 +48,7 @@ pub struct History {
 
 struct Messages {
     waiting: VecDeque<StoredMessage>,
-    /// Messages up to this revision were read.
+    /// Messages up to this revision were read from storage.
     read_to: Revision,
 }
 
@@ -111,7 +112,7 @@ impl History {
         Ok(history)
     }
 
-    /// Returns the revision up to which all events were added to the backlog.
+    /// Returns the revision up to which all events were read and buffered for sending.
     pub fn read_to(&self) -> Revision {
         self.read_to
     }
@@ -120,7 +121,7 @@ impl History {
         self.read_to >= self.upto
     }
 
-    /// Puts the next events in the backlog, about as many as an element holds.
+    /// Adds the next events to the send buffer `backlog`, about as many as fit in one batch.
     pub fn read(&mut self, at: &FeedContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         let view = View::of(at);
         if let Some(forgotten) = self.forgotten.take() {
@@ -145,7 +146,7 @@ impl History {
         backlog.push_gap(Revision(self.read_to.0 + 1), gap);
     }
 
-    /// Refills the message buffer if it is empty. Messages posted after this history's end are not needed.
+    /// Refills the message buffer if it is empty. Messages that were posted after reading began are not needed.
     fn read_messages(&mut self, view: &View<'_>, backlog: &mut Backlog) -> Result<(), Fault> {
         let Some(messages) = self.messages.as_mut().filter(|messages| messages.waiting.is_empty()) else {
             return Ok(());
@@ -164,7 +165,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns the lowest next revision and its source. A document may turn out to have no update at that revision.
+    /// Returns the lowest revision at which any source may have its next event, and that source. If the source is a
+    /// document, it may turn out to have no update at that revision.
     fn turn(&self) -> Option<(Revision, NextSource)> {
         let change = self.changes.front().map(|change| (change.revision, NextSource::Change));
         let document = self.documents.next().map(|(revision, document)| (revision, NextSource::Document(document)));

@@ -17,7 +17,8 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// Selects the named topics, checking the scope of each. If none is named, selects all that the claims allow.
+    /// Selects the named topics, and checks that the caller has the permission for each. If none is named, selects all
+    /// topics that the caller's claims allow.
     pub fn of(claims: &Claims, named: &[Topic]) -> Result<Topics, Fault> {
         if named.is_empty() {
             return Ok(Topics {
@@ -60,7 +61,8 @@ impl Topics {
         topics.iter().map(topic).collect()
     }
 
-    /// True if this subscriber should receive an event of the room's channel. Participants have their own channel.
+    /// True if this subscriber should receive an event of the room. Participant events are not filtered here, because
+    /// they arrive separately.
     pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
         match about {
             EventSubject::Document(path) => self.documents && claims.may_open(path),

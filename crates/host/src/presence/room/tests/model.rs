@@ -36,7 +36,7 @@ enum Act {
         ms: u64,
     },
     Tell,
-    /// A watcher joins the channel and takes its snapshot `later` operations afterwards.
+    /// A watcher subscribes now, and takes its snapshot after `later` more operations.
     Watch {
         later: usize,
     },

@@ -1,9 +1,11 @@
 //! Merges the updates of all documents into a room's history, in revision order.
 //!
-//! If updates after the subscriber's position were already compacted, the document's base is sent instead. It is sent
-//! at its own revision, or at the end of the history if it is newer; updates that are repeated later are harmless. A
-//! base is read whole and held until its parts are sent. It is at most [`MAX_DOCUMENT_BYTES`], and only one is held at
-//! a time, because it fills the backlog.
+//! If updates that the subscriber is missing were already compacted, the document's base (its compacted state) is sent
+//! instead. The base is sent at the revision of its last update, or at the last revision being read if that is earlier.
+//! The subscriber may then receive some of the base's updates again, which is harmless in Yjs.
+//!
+//! A base is read whole and held in memory until its parts are sent. It is at most [`MAX_DOCUMENT_BYTES`]. Only one is
+//! held at a time, because it fills the send buffer, which pauses further reading.
 //!
 //! [`MAX_DOCUMENT_BYTES`]: conclave_types::limits::MAX_DOCUMENT_BYTES
 
@@ -24,7 +26,8 @@ use crate::shard::broken;
 /// Maximum number and bytes of a document's updates that are read ahead at once.
 const AHEAD_UPDATES: usize = 64;
 const AHEAD_BYTES: usize = 32 << 10;
-/// Maximum read-ahead bytes across all documents. Above it the buffers are dropped and reread later.
+/// Maximum bytes of updates that are read ahead across all documents. Above it, all read-ahead buffers are dropped, and
+/// their updates are read again later.
 const MAX_AHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
@@ -40,16 +43,16 @@ pub struct Document {
     /// Earlier paths, each with the revision at which it ended, oldest first.
     earlier: Vec<(Revision, DocumentPath)>,
     updated: Timestamp,
-    /// True if the document's next event is its base rather than an update.
+    /// True if the document's next event is its whole compacted state rather than a single update.
     base_is_next: bool,
-    /// Updates that were read ahead and are not yet in the backlog.
+    /// Updates that were read ahead and are not yet in the send buffer.
     ahead: VecDeque<StoredUpdate>,
     ahead_bytes: usize,
 }
 
 impl Documents {
-    /// Selects the changed documents that the claims allow. A document renamed from a forbidden path is read from its
-    /// beginning, because the subscriber never received its content.
+    /// Selects the changed documents that the caller may open. If a document was renamed from a path that the caller
+    /// may not open, the caller never received its content. Such a document is read from its beginning.
     pub fn of<'a>(
         claims: &Claims,
         changed: Vec<DocumentView>,
@@ -85,7 +88,7 @@ impl Documents {
         self.next.first().copied()
     }
 
-    /// Removes a document from the merge queue so that its events can be read.
+    /// Removes a document from the set of documents being merged by revision, so that its events can be read.
     pub fn begin(&mut self, revision: Revision, number: DocumentNumber) -> Option<Document> {
         self.next.remove(&(revision, number));
         let document = self.known.remove(&number)?;
@@ -93,7 +96,7 @@ impl Documents {
         Some(document)
     }
 
-    /// Returns a document to the merge queue if it may have more events.
+    /// Puts a document back into the set of documents being merged by revision, if it may have more events.
     pub fn end(&mut self, document: Document, number: DocumentNumber, next: Option<Revision>) {
         let Some(next) = next else { return };
         self.next.insert((next, number));
@@ -107,8 +110,9 @@ impl Documents {
 }
 
 impl Document {
-    /// Adds the document's events to the backlog, from `revision` up to `upto`, stopping at `before`, the next event of
-    /// another source. Returns the next revision at which the document may have an event.
+    /// Adds the document's events from `revision` up to `upto` to the send buffer. Stops early at `before`, the
+    /// position of the next event that does not belong to this document. Returns the next revision at which the
+    /// document may have an event.
     pub fn take(
         &mut self,
         view: &View<'_>,
