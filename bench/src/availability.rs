@@ -24,7 +24,7 @@ use crate::report::{Row, Target};
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
 const TRANSFERS: usize = 12;
-/// Number of acknowledgements to await in each room before and after the event.
+/// Number of acknowledgements to await in each room before (`BEFORE`) and after (`AFTER`) a host is killed or stopped.
 const BEFORE: u64 = 50;
 const AFTER: u64 = 50;
 const QUEUE: &str = "items";

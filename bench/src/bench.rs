@@ -15,7 +15,7 @@ use crate::load::Tally;
 use crate::probe::{Probe, Used};
 
 pub const HOSTS: usize = 3;
-/// The shard count for which the idle-host targets are defined. All other measurements use it too.
+/// Number of shards in every benchmark cluster. The targets for an idle host's CPU and memory use assume this number.
 pub const SHARDS: u16 = 64;
 /// Unmeasured load before a round, which warms up connections, caches and the first memtables.
 const WARM_UP: Duration = Duration::from_secs(2);
@@ -137,7 +137,8 @@ impl Bench {
         Probe::over_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }
 
-    /// Takes the initial resource readings of a round. Host `leader` is named as the leader, the others as followers.
+    /// Takes the resource readings at the start of a round. In the results, the host with index `leader` is labelled as
+    /// the leader, and the others as followers.
     pub async fn probe<'a>(&'a self, tally: &'a Tally, leader: usize) -> Result<Probe<'a>> {
         Probe::begin(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }

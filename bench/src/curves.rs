@@ -21,7 +21,8 @@ use crate::report::Row;
 use crate::usage::{Usage, resident_mib};
 
 const RATES_PER_SECOND: [u32; 9] = [500, 1_000, 2_000, 5_000, 10_000, 15_000, 20_000, 30_000, 40_000];
-/// Median latency above which the machine counts as overloaded. Beyond it, latency only reflects the run's length.
+/// Median latency above which the machine counts as overloaded. Under overload the backlog keeps growing, so the
+/// latency depends only on how long the load runs.
 const OVERLOADED_MS: f64 = 50.0;
 const LISTENERS: [usize; 6] = [1, 3, 10, 30, 100, 300];
 const DOCUMENTS: [usize; 4] = [10, 100, 300, 1_000];
@@ -34,7 +35,8 @@ const SETTLE: Duration = Duration::from_secs(3);
 const WATCHED: Duration = Duration::from_secs(5);
 
 pub async fn run(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
-    // Measure idle memory first, because the allocator keeps memory that the load tests allocate.
+    // Measure the memory of the idle cluster before the load tests. The allocator keeps memory after a load has ended,
+    // which would inflate the idle figures.
     let (mut rows, mut plots) = rooms(bench).await?;
     let (more, both) = documents(bench).await?;
     rows.extend(more);
@@ -151,7 +153,8 @@ impl<'a> IdleCost<'a> {
         let config = format!("{}={count}", self.what);
         let hosts = processes.iter().filter(|(name, _)| name.starts_with("host")).count() as f64;
         for role in ["gateway", "host"] {
-            // Hosts are averaged, because each leads a third of the shards.
+            // Report the average of the hosts. They have equal shares of the work, because each leads a third of the
+            // shards.
             let among = if role == "host" { hosts } else { 1.0 };
             let (mut mib, mut percent) = (0.0, 0.0);
             let its = processes.iter().zip(&used).filter(|((name, _), _)| name.starts_with(role));

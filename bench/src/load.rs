@@ -67,7 +67,7 @@ impl Tally {
 /// The content of item bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload {
-    /// One repeated byte. Conclave's standalone benchmarks have always used this payload.
+    /// One repeated byte. The benchmarks that measure Conclave alone have always used this payload.
     Same,
     /// Incompressible bytes. Used for comparisons with other systems and for sizes on disk, because Conclave's SST
     /// files are compressed.
@@ -83,7 +83,8 @@ pub struct Bodies {
 }
 
 impl Bodies {
-    /// Size of the random pool: large enough that no body repeats within a block or window of the compressors in use.
+    /// Size of the pool of random bytes that bodies are cut from. It exceeds the block and window sizes of the
+    /// compressors in use, so they never see a body twice.
     const RANDOM_POOL_BYTES: usize = 1 << 20;
     /// Minimum number of distinct bodies in the pool, which matters for large items.
     const MIN_POOL_ITEMS: usize = 64;

@@ -23,7 +23,8 @@ const RATES_PER_SECOND: [u32; 2] = [5_000, 10_000];
 const SESSIONS: usize = 4;
 /// Maximum unanswered sends per session. Exceeding it means that the cluster cannot sustain the rate.
 const MAX_BEHIND: usize = 16_000;
-/// Shortest wait of the pacing thread: more wake-ups would cost the machine more than the load does.
+/// Shortest sleep of the thread that schedules sends. Waking it more often would use more CPU than the sends
+/// themselves.
 const SHORTEST_WAIT: Duration = Duration::from_micros(100);
 
 type Due = (Instant, Reply<SendItemsResponse>);

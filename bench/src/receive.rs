@@ -68,7 +68,7 @@ pub async fn round(bench: &Bench, queue: &str, payload: Payload) -> Result<Round
 
 /// Sends `items` items in batches.
 pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payload: Payload) -> Result<()> {
-    /// Maximum batches in flight; more would exceed the session window's byte limit.
+    /// Maximum batches in flight. More would exceed a session's limit for unacknowledged bytes.
     const IN_FLIGHT: usize = 32;
     let mut flying: VecDeque<Reply<SendItemsResponse>> = VecDeque::with_capacity(IN_FLIGHT);
     let mut bodies = Bodies::of(payload);

@@ -16,7 +16,7 @@ const STATE_BYTES: u64 = 1 << 30;
 const ITEM_BYTES: usize = 128 << 10;
 /// Rooms that the state is spread over.
 const ROOMS: usize = 16;
-/// Sends in flight per room; they must fit in the session window of 1 MiB.
+/// Sends in flight per room. Together they must stay below a session's limit of 1 MiB of unacknowledged data.
 const WINDOW: usize = 6;
 const ROUNDS: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(120);

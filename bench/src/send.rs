@@ -1,4 +1,4 @@
-//! Durable sends of 128 bytes in a closed loop.
+//! Measures durable sends of 128 bytes in a closed loop: each acknowledgement starts the next send.
 
 use anyhow::Result;
 
@@ -10,7 +10,7 @@ use crate::report::{Row, Target};
 pub const WORK: &str = "durable send 128B";
 const QUEUE: &str = "items";
 
-/// Cost limits per send that allow 70,000 sends per second on two cores.
+/// Targets for the cost of one send. A cluster that meets them can handle 70,000 sends per second on two cores.
 const BUDGET: Budget = Budget {
     cpu_us: &[("generator", 4.0), ("gateway", 4.0), ("leader", 10.0), ("follower", 4.0)],
     all_cpu_us: Some(28.0),
@@ -18,7 +18,7 @@ const BUDGET: Budget = Budget {
     operations: Some(3.0),
 };
 
-/// Minimum send rate, set for the first build with all processes sharing two cores.
+/// Target for the send rate. It was set for Conclave's first build, with all processes sharing two cores.
 const FLOOR_PER_SECOND: f64 = 15_000.0;
 const ONE_P50_MS: f64 = 3.0;
 

@@ -8,7 +8,8 @@ use anyhow::{Context, Result};
 
 use crate::report::Row;
 
-/// Benchmarks in the summary, in order, with their titles. Partial runs such as `send` are left out.
+/// Names and titles of the benchmarks in the summary, in order. Benchmarks that are part of `all`, such as `send`, have
+/// no entry of their own.
 const RUNS: [(&str, &str); 11] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),

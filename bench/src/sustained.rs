@@ -31,7 +31,7 @@ use rows::Measured;
 use watcher::{Readings, Watcher};
 use work::{BACKLOG_BYTES, Options, Work};
 
-/// Fraction of the maximum rate at which latency is checked against the targets.
+/// Rate of the fixed-rate phase, as a fraction of the measured maximum rate. The latency targets apply to this phase.
 const PART_OF_HIGHEST: f64 = 0.7;
 /// Minimum free disk space. Below it, a workload stops or does not start.
 const LEAST_FREE_BYTES: u64 = 12 << 30;
@@ -49,7 +49,8 @@ pub struct PhaseResult {
     readings: Readings,
     /// Share of the machine's CPU that unrelated processes used.
     others: f64,
-    /// Largest share of CPU steal time in any interval. Steal time delays calls regardless of the cluster.
+    /// Largest share of CPU time that the hypervisor gave to other machines (steal time) in any interval. It delays
+    /// calls through no fault of the cluster.
     most_stolen: f64,
 }
 
@@ -133,7 +134,8 @@ impl Load<'_> {
             let earlier = machine;
             machine = MachineUsage::read().unwrap_or(earlier);
             let stolen = machine.stolen_since(&earlier);
-            // Skip a short final interval, for which the kernel's 10 ms ticks are too coarse.
+            // Ignore the steal time of a final interval shorter than a second. The kernel counts CPU time in 10 ms
+            // ticks, which is too coarse for it.
             if interval.seconds >= 1.0 {
                 most_stolen = most_stolen.max(stolen);
             }

@@ -1,8 +1,10 @@
 //! Measures receive latency with a million queued items, and disk usage after 90% of them are acked.
 //!
 //! The queue length stays constant while receives are timed: one item is sent for each item acked. A short and a long
-//! queue share one cluster and are timed alternately, so that both see the same machine load. The short queue is also
-//! timed before the long one exists, because a slowdown of the whole store would not show in the ratio.
+//! queue share one cluster and are timed alternately, so that both see the same machine load.
+//!
+//! If the long queue slowed down the whole store, both queues would suffer and their ratio would hide it. The short
+//! queue is therefore also timed before the long one exists.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -33,13 +35,13 @@ const ROUNDS: usize = 5;
 
 /// Time limit for filling or draining a million items; a cluster that exceeds it counts as hung.
 const LONGEST_WORK: Duration = Duration::from_secs(15 * 60);
-/// Maximum wait for compactions to finish. They count as finished after `SETTLED_AFTER` without change, because a host
-/// checks for deleted data once a minute.
+/// Maximum wait for compactions to finish. They count as finished once the size of the SST files has not changed for
+/// `SETTLED_AFTER`. That time exceeds a minute, because a host looks for deleted data to compact only once a minute.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4 * 60);
 const SETTLED_AFTER: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_secs(2);
-/// Time for which acks are stored so that a repeated ack is recognised. Deleting them may take another
-/// `FORGOTTEN_WITHIN`.
+/// Time for which a queue stores each ack, so that it can recognise a repeated ack. Deleting the stored acks may take
+/// another `FORGOTTEN_WITHIN`.
 const REMEMBERED: Duration = Duration::from_secs(10 * 60);
 const FORGOTTEN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -153,7 +155,7 @@ async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let span = Span { from: Instant::now(), until: Instant::now() + LONGEST_WORK };
     let tally = Tally::new(span, Progress::default());
     let parent = format!("rooms/many/queues/{QUEUE}");
-    // Stop early, because each consumer still acks the batch that it has in flight.
+    // Each consumer still acks one batch after it is told to stop, so lower the goal by one batch per consumer.
     let enough = items - CONSUMERS * BATCH;
     let consumers = sessions.into_iter().map(|session| consume(session, parent.clone(), enough, tally.clone()));
     futures::future::try_join_all(consumers).await?;
@@ -166,8 +168,8 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
     now.iter().zip(before).map(|(now, before)| now.since(before)).collect()
 }
 
-/// Returns the key and value bytes written to the `state` column family. With only sends, nearly all of it is live
-/// data.
+/// Returns the key and value bytes written to the `state` column family. As long as items were only sent and none
+/// acked, this is nearly the size of the live data.
 fn state_bytes_given(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
@@ -229,8 +231,8 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Estimates the size of the longest retained Raft log: its entry count times the mean entry size during the drain,
-/// which wrote the most recent entries.
+/// Estimates the size of the longest retained Raft log, as its number of entries times the mean entry size. The mean is
+/// taken over the period in which the queue was drained, because the retained entries were written then.
 async fn kept_log(bench: &Bench, drain: &[Counters]) -> Result<Row> {
     let hosts = bench.hosts_read().await?;
     let kept = |host: &Counters| host.logs.values().map(|log| log.kept).max().unwrap_or(0);

@@ -10,7 +10,8 @@ use conclave_bench::report::Target;
 const VARIABLE: &str = "CONCLAVE_BENCH_BEFORE";
 
 pub const NAME: &str = "conclave before";
-/// Targets for the ratio of this build to the earlier build: at most 5% slower.
+/// Targets for this build's rate (`RATE`) and latency (`LATENCY`), as ratios to the earlier build. Each allows it to be
+/// 5% slower.
 pub const RATE: Target = Target::AtLeast(0.95);
 pub const LATENCY: Target = Target::AtMost(1.05);
 

@@ -31,10 +31,11 @@ use crate::servers::{SERVERS, ensure_running, listens, processes, start};
 const BINARY: &str = "CONCLAVE_NATS_SERVER";
 /// Name of the single JetStream consumer that all consuming clients share.
 pub const CONSUMER: &str = "workers";
-/// Maximum unconfirmed acks per client. Matches a Conclave consumer, which has one batch in a receive and one in an
-/// ack.
+/// Maximum number of acks that a client may have sent without a confirmation. Two batches make the comparison fair: a
+/// Conclave consumer also receives one batch while it acks the previous one.
 pub const ACKS_IN_FLIGHT: usize = 2 * BATCH;
-/// Exceeds what all clients together can have in flight, so that the server's default of 1,000 does not throttle them.
+/// The server's limit for unacknowledged deliveries. It is higher than what all clients together can have in flight;
+/// the default of 1,000 would throttle them.
 const MAX_ACK_PENDING: i64 = 4_096;
 
 /// The fsync policy of the NATS servers.

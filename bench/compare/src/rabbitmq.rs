@@ -164,7 +164,8 @@ impl NodeEnvironment {
             ("RABBITMQ_LOG_BASE", shown(&folder)),
             ("RABBITMQ_LOGS", "-".to_owned()),
             ("RABBITMQ_PID_FILE", shown(&folder.join("pid"))),
-            // With input allowed, the start script execs the node instead of forking it. No input is actually sent.
+            // This setting makes the start script exec the node instead of forking it, so the process that we start is
+            // the node itself. No input is actually sent.
             ("RABBITMQ_ALLOW_INPUT", "1".to_owned()),
             ("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-noinput".to_owned()),
         ]);

@@ -1,8 +1,9 @@
 //! Compares Conclave with JetStream (default and always-fsync) on batches of several sizes. Eight clients each keep one
 //! batch in flight.
 //!
-//! Clients, batches and counters are those of `cargo xtask bench sustained`, in a closed loop. Each batch size uses its
-//! own queues, which are deleted afterwards so that the disk does not fill.
+//! The clients, batch sizes and counters are shared with `cargo xtask bench sustained`. Here each client sends its next
+//! batch as soon as the previous one is acknowledged. Each batch size uses its own queues, which are deleted afterwards
+//! so that the disk does not fill.
 
 mod nats;
 mod ours;

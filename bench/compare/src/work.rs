@@ -25,7 +25,8 @@ pub enum Work {
     Receive,
 }
 
-/// All workloads, in the order they run. Receive is last because it starts with the longest queue fill.
+/// All workloads, in the order they run. The receive workload is last, because it must first fill a queue, which takes
+/// long.
 pub const WORKS: [Work; 4] = [
     Work::Send { clients: 1, window: 1 },
     Work::Send { clients: 1, window: 256 },

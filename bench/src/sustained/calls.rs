@@ -14,7 +14,7 @@ use crate::load::LONGEST_US;
 const CALL_WITHIN: Duration = Duration::from_secs(60);
 /// Delay after a failed call, so that a client does not fail thousands of times per second.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Retry delay if the server gives none. `SHORTEST_DELAY` is the minimum if it gives one.
+/// Retry delay if the server's rejection specifies none. A specified delay is raised to at least `SHORTEST_DELAY`.
 const USUAL_DELAY: Duration = Duration::from_millis(100);
 const SHORTEST_DELAY: Duration = Duration::from_millis(1);
 

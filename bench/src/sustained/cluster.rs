@@ -30,7 +30,8 @@ const QUEUE: &str = "items";
 const RECEIVE_WAIT: prost_types::Duration = prost_types::Duration { seconds: 1, nanos: 0 };
 /// Delay after a failed receive.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Time limit for retrying an ack that is rejected for overload. The delivery's lease expires after this time.
+/// Time limit for retrying an ack that is rejected for overload. Later retries are pointless, because the delivery's
+/// lease has expired by then.
 const ACK_WITHIN: Duration = Duration::from_secs(30);
 
 /// The rooms used by one workload.
@@ -124,8 +125,10 @@ impl Consumers {
     }
 }
 
-/// Receives and acknowledges until dropped. Receives overlap with acks: a consumer that needs two round trips per batch
-/// would fall behind a sender that needs one, and the measured send rate would not be sustainable.
+/// Receives and acknowledges items until the future is dropped.
+///
+/// The next receive runs while the previous batch is being acked. Otherwise the consumer would need two round trips per
+/// batch and the sender only one. The queue would then grow, and the measured send rate would not be sustainable.
 async fn consume(client: Client, queue: String, counts: Arc<Counts>) {
     let (received, mut unacknowledged) = mpsc::channel(1);
     let receiving = async {

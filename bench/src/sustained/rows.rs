@@ -12,7 +12,8 @@ const P99_MS: f64 = 50.0;
 const LONGEST_MS: f64 = 250.0;
 /// Memory target: a host is designed to run on a machine with this much memory.
 const MEMORY_MIB: f64 = 1_024.0;
-/// Target for SST files: twice the L0 compaction trigger of all column families, plus 5 GiB in the other levels.
+/// Target for the number of SST files on a host. It allows each column family twice as many L0 files as trigger a
+/// compaction, plus files for 5 GiB of data in the other levels.
 const SST_FILES: f64 = 300.0;
 
 /// Results of both phases of a workload.

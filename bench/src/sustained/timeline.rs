@@ -83,7 +83,8 @@ impl Panel {
             let key = move |(x, y)| PathElement::new(vec![(x, y), (x + 18, y)], color.stroke_width(2));
             chart.draw_series(line)?.label(*name).legend(key);
         }
-        // The lower left corner is free, because no call is that fast at the maximum rate.
+        // Put the legend in the lower left corner. No line crosses it, because each run starts at the maximum rate,
+        // where latencies are high.
         let place = SeriesLabelPosition::LowerLeft;
         chart.configure_series_labels().position(place).background_style(WHITE.mix(0.8)).draw()?;
         Ok(())

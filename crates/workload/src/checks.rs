@@ -111,8 +111,8 @@ impl Verdict {
         }
     }
 
-    /// Returns the counts of a passed run. Otherwise saves the history in `folder` and returns an error with the
-    /// findings and the file's path.
+    /// Returns the counts of operations and faults if the run passed. Otherwise saves the history in `folder`, and
+    /// returns an error with the findings and the file's path.
     pub fn settle(self, name: &str, history: &History, folder: &Path) -> Result<Tally> {
         let what = match self {
             Verdict::Ok(tally) => return Ok(tally),

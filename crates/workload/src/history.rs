@@ -49,7 +49,8 @@ pub struct History {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The workload task that made the call. Its calls are sequential, except when it posts in bursts.
+    /// Number of the workload task (actor) that made the call. An actor makes one call at a time, except when it posts
+    /// a burst of messages.
     pub actor: u32,
     /// The session that carried the operation; `None` for a unary call.
     pub session: Option<u32>,
@@ -103,7 +104,7 @@ pub enum Call {
         document: u16,
         value: Value,
     },
-    /// Reads the room. All reads in a history are linearizable.
+    /// Reads the room. Like every read of the workload, it must be linearizable.
     GetRoom,
     GetQueue {
         queue: u16,
@@ -180,7 +181,8 @@ pub struct Transcript {
     pub complete_to: u64,
     /// Number of times that the client resumed from its cursor.
     pub resumes: u32,
-    /// Gaps that the server reported, and rejected attempts to resume.
+    /// Descriptions of interruptions: gaps in the log that the server reported, and attempts to resume that it
+    /// rejected.
     pub breaks: Vec<String>,
 }
 
@@ -274,8 +276,8 @@ impl Operation {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
 
-    /// Returns true if the operation certainly created a new revision. False for receives, which may repeat a lost
-    /// reply.
+    /// Returns true if the operation certainly created a new revision. A receive never counts, because its reply may
+    /// repeat an earlier one that was lost.
     pub fn made_a_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,

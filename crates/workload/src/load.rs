@@ -1,9 +1,9 @@
 //! The workload of every fault test: writers, consumers, editors, readers and log subscribers in several rooms.
 //!
-//! On each turn an actor makes one request or a small burst, and records the outcome. A request without a reply is
-//! recorded as *unknown*, never as failed. After an error the actor opens a new session, so the workload runs until it
-//! is stopped. [`Workload::finish`] stops the actors, reads all data back, and returns the history for
-//! [`crate::checks::verify_history`].
+//! Each of these is an actor: a task that a timer wakes at a fixed interval. On each such turn the actor makes one
+//! request or a small burst, and records the outcome. A request without a reply is recorded as *unknown*, never as
+//! failed. After an error the actor opens a new session, so the workload runs until it is stopped. [`Workload::finish`]
+//! stops the actors, reads all data back, and returns the history for [`crate::checks::verify_history`].
 //!
 //! After [`MAX_OPERATIONS`] operations, the run continues without load.
 
@@ -48,12 +48,13 @@ pub use recorder::{Begun, Faults, Recorder};
 pub const MAX_OPERATIONS: usize = 500_000;
 /// Number of documents in each room.
 pub const DOCUMENTS: u16 = 2;
-/// Number of actors that run the less frequent operations, and the room they use.
+/// Number of actors that run the less frequent operations. `RARE_ROOM` is the permanent room that they use.
 const RARE_CALLERS: usize = 2;
 const RARE_ROOM: &str = "errands";
-/// Sends per thousand that have large items. They carry several times as many bytes as all small items.
+/// Number of sends per thousand that include large items. At this share, large items make up several times as many
+/// bytes as small ones.
 const LARGE_SENDS: usize = 50;
-/// Time limit for all actors to stop. Allows for one operation to time out.
+/// Time limit for all actors to stop. It is long enough for an operation in progress to time out first.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
 /// Settings of a workload.
@@ -64,7 +65,7 @@ pub struct Load {
     pub seed: u64,
     /// Interval between two actions of an actor.
     pub pace: Duration,
-    /// Sends per thousand that have large items, of 1 to 256 KiB.
+    /// Number of sends per thousand that include large items, of 1 to 256 KiB.
     pub large_sends: usize,
     /// Clock for the timestamps in the history.
     pub clock: Arc<dyn Clock>,
@@ -151,7 +152,8 @@ impl Workload {
         self.recorder.clone()
     }
 
-    /// Posts more messages at once than a shard can queue. Some are rejected, which must not harm other clients.
+    /// Posts more messages at once than a shard can queue. The shard rejects some of them, and other clients must not
+    /// be affected.
     pub fn flood(&mut self, room: usize, posts: u32) {
         let actor = self.actor(room, &self.stop.subscribe());
         self.actors.spawn(poster::flood(actor, posts));

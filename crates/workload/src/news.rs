@@ -1,4 +1,5 @@
-//! Turns elements of a document's stream into updates and clocks for a replica.
+//! Extracts Yjs updates and the host's state vector from a document's event stream, for a client's copy of the
+//! document.
 
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};

@@ -8,10 +8,11 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// Maximum number of operations checked per object. For a longer history only this prefix is checked, and it must be
-/// linearizable by itself.
+/// Maximum number of operations checked per object. Of a longer history, only this many operations from the start are
+/// checked, and they must be linearizable without the later ones.
 pub const MAX_CHECKED_OPERATIONS: usize = 400;
-/// Maximum number of configurations to explore before a history is reported as too hard.
+/// Maximum number of configurations (a set of ordered operations and the resulting state) to explore. Beyond it, the
+/// history is reported as too hard to check.
 pub const MAX_CONFIGURATIONS: usize = 400_000;
 
 /// The sequential model of an object; each value is one state.
@@ -112,7 +113,8 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
     while known_ordered < known {
         let Some(event) = events.get(place) else { return Order::None { ordered: most } };
         if event.is_return {
-            // This operation returned before it could be ordered, so an earlier choice was wrong. Backtrack.
+            // The search reached the return of an operation that it has not placed in the order yet, so an earlier
+            // choice was wrong. Backtrack.
             let Some((call, before)) = stack.pop() else { return Order::None { ordered: most } };
             let operation = events.0[call].operation;
             state = before;

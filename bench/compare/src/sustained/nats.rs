@@ -1,4 +1,5 @@
-//! JetStream: a stream for each queue. A batch is published message by message and ends with the last acknowledgement.
+//! Runs the sustained comparison on JetStream, with one stream per queue. A batch is published one message at a time,
+//! and is complete when its last message is acknowledged.
 //!
 //! Clients connect to the server that leads their stream or consumer. An item of 64 KiB is far below the server's limit
 //! for a message, which is 1 MiB.

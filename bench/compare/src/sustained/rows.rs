@@ -31,7 +31,8 @@ fn ratio(place: usize, batch: Batch, ours: &Sizes, peer: &Sizes) -> Row {
     let ratios = Ratios::of(rates(ours), rates(peer));
     let row = ratio_row("batches: rate", &batch.to_string(), &ratios, others, peer.system);
     match peer.system {
-        // Only this configuration gives the same durability guarantee as Conclave.
+        // Only the ratio to NATS with an fsync on every write has a target, because only then is NATS as durable as
+        // Conclave.
         System::Nats(Fsync::Always) => row.target(Target::AtLeast(1.0)),
         _ => row,
     }

@@ -31,8 +31,8 @@ const MAX_BEHIND: usize = 256;
 pub enum Pace {
     /// [`PER_SECOND`] updates per second. Latency runs from the scheduled send time to the arrival at each reader.
     Steady,
-    /// [`WINDOW`] updates in flight. An update completes, and its latency is taken, when the first reader has received
-    /// it.
+    /// The writer keeps [`WINDOW`] updates in flight. Latency runs from sending an update until the first reader has
+    /// received it, which also completes the update.
     Saturated,
 }
 

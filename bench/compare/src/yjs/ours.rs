@@ -68,8 +68,8 @@ impl Ours {
         document::paper_round(&self.bench, "grpc", 1, paper.updates.clone()).await
     }
 
-    /// Measures opening a document that is not in memory: the leader is stopped, so another host must load it. The
-    /// gateway finds the new leader before the measurement starts.
+    /// Measures opening a document that is not in memory. The room's leader is stopped first, so the new leader must
+    /// load the document from disk. The gateway finds the new leader before the measurement starts.
     pub async fn cold(&mut self, document: &str, paper: &Paper) -> Result<Round> {
         let begun = Instant::now();
         let mut tally = Tally::new(Span { from: begun, until: begun + COLD_WITHIN }, Progress::default());

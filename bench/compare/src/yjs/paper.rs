@@ -28,7 +28,7 @@ const BATCH: usize = 128;
 #[derive(Clone)]
 pub struct Paper {
     pub updates: Arc<Vec<Bytes>>,
-    /// The value of `Held::units` after each update.
+    /// Number of characters inserted plus deleted so far (`Held::units`), after each update of the trace.
     ends: Arc<Vec<u64>>,
     end: Held,
 }

@@ -36,7 +36,8 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     ensure!(ready.as_deref() == Some("ready"), "the providers' process ended");
 
     let mut processes = site.processes().await?;
-    // The providers' process replaces this one as the load generator.
+    // The first entry is the load generator. In this workload the Node process generates the load, so measure it
+    // instead of this program.
     processes[0].1 = node.id().context("the providers' process ended")?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
     let mut used = Probe::over_round(&[], processes, 0, &tally).await?;

@@ -24,7 +24,7 @@ const KIND: u64 = 0x1f;
 /// Amount of content received from the one typing client.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
-    /// End of the highest clock range received.
+    /// The Yjs clock that the typing client has reached in the updates received so far.
     pub clock: u64,
     /// Number of deleted characters.
     pub deleted: u64,

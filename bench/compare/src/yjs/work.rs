@@ -31,7 +31,7 @@ pub enum Work {
         clients: usize,
     },
     Providers,
-    /// This workload and the next run only on Conclave.
+    /// Replays the editing trace over gRPC. This workload and `Cold` run only on Conclave.
     Grpc,
     Cold,
 }
@@ -143,7 +143,8 @@ impl Work {
         }
     }
 
-    /// Returns the metrics that are compared with other servers. Rounds are sorted by the first.
+    /// Returns the metrics that are compared with other servers. The first metric also determines which round is the
+    /// median.
     pub fn figures(self) -> &'static [Figure] {
         match self {
             Work::Steady { .. } | Work::Providers => &[Figure::P50, Figure::P99],

@@ -1,7 +1,8 @@
 //! Checks that dead letters have a correct delivery history.
 //!
 //! - Each dead letter was sent to its queue and has the right item number.
-//! - It was rejected, or delivered at least `max_attempts` times and at most `DELIVERIES_PER_ATTEMPT` times as often.
+//! - It was rejected, or delivered at least `max_attempts` times.
+//! - It was delivered at most `max_attempts` × `DELIVERIES_PER_ATTEMPT` times.
 //! - It was never acknowledged, was dead-lettered only once, and was not delivered from that queue afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,8 +11,8 @@ use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, DeadLetter, DeadLetterReason, Failure, History, Value, numbered};
 
-/// Maximum deliveries per counted attempt. If a consumer crashes while it holds several items, only every ninth such
-/// delivery counts as an attempt.
+/// Maximum number of deliveries for each one that counts towards `max_attempts`. When a consumer crashes while it holds
+/// several items, the queue cannot tell which item caused the crash, and counts only every ninth such delivery.
 const DELIVERIES_PER_ATTEMPT: u32 = 9;
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
@@ -61,7 +62,7 @@ fn most_attempts(history: &History, queue: u16) -> Option<u32> {
     history.queues.get(usize::from(queue)).map(|rules| rules.max_attempts).filter(|most| *most > 0)
 }
 
-/// Returns the maximum number of deliveries of an item.
+/// Returns how often an item of the queue may be delivered, or `None` if the queue has no limit.
 fn most_deliveries(history: &History, queue: u16) -> Option<u32> {
     most_attempts(history, queue).map(|most| most.saturating_mul(DELIVERIES_PER_ATTEMPT))
 }
@@ -88,7 +89,7 @@ fn check_origin(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value
     found
 }
 
-/// Checks the reason that the dead letter gives.
+/// Checks that the history justifies the reason given for dead-lettering the item.
 fn reason(history: &History, letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
     let (reason, attempts) = (letter.reason, letter.attempts);
     let most = most_attempts(history, letter.of);
@@ -136,7 +137,7 @@ fn check_failures(letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> 
         let kind = if said.kind == Kind::Reject { Failure::Rejected } else { Failure::Nacked };
         let attempt = said.delivery.attempt;
         let told_of = letter.failures.iter().find(|(of, _)| *of == attempt);
-        // A dead letter keeps only the most recent failures.
+        // A dead letter lists only its most recent failures, so skip attempts that are older than the first listed one.
         let is_kept = letter.failures.first().is_some_and(|(oldest, _)| *oldest <= attempt);
         if is_kept && told_of != Some(&(attempt, kind)) {
             found.push(format!("it tells of {told_of:?}, and {}", told(said.operation)));
@@ -161,7 +162,8 @@ mod tests {
         check(&builder.dead(value(1, 1), delivery(1, attempts), reason, 9).end(), 0)
     }
 
-    /// Applies `change` to a valid dead letter whose leases expired, and returns the number of violations.
+    /// Builds a valid history in which an item is dead-lettered after two expired leases. Applies `change` to the dead
+    /// letter, and returns the number of violations.
     fn violations_after(change: impl FnOnce(&mut DeadLetter)) -> usize {
         let mut history = delivered(2).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9).end();
         change(&mut history.endings[0].dead_letters[0]);

@@ -45,15 +45,15 @@ struct Wait<'a> {
     nack: &'a Operation,
 }
 
-/// Returns the earliest time at which each value may be delivered. If a message id was sent several times, any of those
-/// sends may have taken effect.
+/// Returns the earliest time at which each value may be delivered. A value that was sent several times under one
+/// message id gets the time of its first send, because any of the sends may have created the item.
 fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)> {
     let mut ready: BTreeMap<Value, (u64, &Operation)> = BTreeMap::new();
     for operation in history.of_room(room) {
         let Call::Send { values, options, .. } = &operation.call else { continue };
         for (value, options) in values.iter().zip(options) {
             let at = operation.invoked.saturating_add(options.delay_ms * 1_000);
-            // All sends of a value have the same delay, so the first one gives the earliest time.
+            // Keep the time of the value's first send. Later sends have the same delay, so their times are later.
             ready.entry(*value).or_insert((at, operation));
         }
     }
@@ -83,7 +83,8 @@ mod tests {
         assert_eq!(check(&streamed.end(), 0).len(), 1);
         let unheard = || HistoryBuilder::begin().then(send_of(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
-        // The first of the two sends may be the one that took effect.
+        // The item is sent again 3 s after a send with unknown outcome. The first send may have created the item, so
+        // its delay may count from then.
         assert!(received(unheard().wait_ms(3_000).send_with(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
     }
 

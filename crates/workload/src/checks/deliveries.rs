@@ -12,15 +12,17 @@ pub struct ObservedDelivery<'a> {
     pub lease_us: u64,
     /// Time at which the receive call or the stream was invoked.
     pub asked: u64,
-    /// Earliest possible start of the lease. For a stream this can be later than `asked`.
+    /// Earliest possible start of the lease. For a delivery through a stream, this can be later than the opening of the
+    /// stream (`asked`).
     pub since: u64,
     /// Time at which the consumer received the delivery.
     pub at: u64,
     /// Revision that created the lease, if known.
     pub revision: Option<u64>,
-    /// The stream's consumer, which may get the same delivery again. `None` for a receive call.
+    /// The consumer whose stream carried the delivery, or `None` for a receive call. A consumer that reopens its stream
+    /// may get the same delivery again.
     pub consumer: Option<u32>,
-    /// Time at which the consumer opened its next stream. The lease may have ended then.
+    /// Time at which the consumer next reopened its stream. Reopening can end the consumer's leases early.
     pub next_asked: Option<u64>,
     source: Source<'a>,
 }
@@ -81,7 +83,8 @@ pub fn all(history: &History, room: usize) -> Vec<ObservedDelivery<'_>> {
             asked: handed.asked,
             since: match handed.revision {
                 Some(revision) => times.since(revision).max(handed.asked),
-                // The lease is from an earlier stream, so all we know is that it began after the item was sent.
+                // This stream repeats a delivery from an earlier stream and does not say when its lease began. We only
+                // know that it began after the item was sent.
                 None => times.since(handed.received.sent_revision + 1),
             },
             at: handed.at,
@@ -111,8 +114,8 @@ impl Times {
         Times(times)
     }
 
-    /// Returns the earliest time at which `revision` can have been created: the latest invocation of any operation that
-    /// created a lower revision.
+    /// Returns the earliest time at which `revision` can have been created. Revisions are created in order, so this is
+    /// the latest start time of any operation that created a lower revision.
     fn since(&self, revision: u64) -> u64 {
         let lower = self.0.partition_point(|(made, _)| *made < revision);
         lower.checked_sub(1).map_or(0, |index| self.0[index].1)

@@ -4,8 +4,12 @@
 use super::order::told;
 use crate::history::{Call, History, Operation, Outcome};
 
-/// Errors that the workload must never get. It never deletes these rooms, only settles deliveries that it received,
-/// only builds updates on committed ones, and sends no frame that is rejected before it reaches the log.
+/// Errors that the workload must never get, because it does nothing that could cause them:
+///
+/// - It never deletes these rooms.
+/// - It acks, nacks or extends only deliveries that it received.
+/// - It builds document updates only on committed updates.
+/// - It sends no frame that is rejected before it reaches the log.
 const NEVER: [&str; 6] =
     ["ROOM_NOT_FOUND", "DELIVERY_UNKNOWN", "NEED_SYNC", "UPDATE_INVALID", "CURSOR_AHEAD", "NOT_APPLIED"];
 

@@ -17,7 +17,7 @@ pub struct Outcomes {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     pub operations: BTreeMap<&'static str, Outcomes>,
-    /// Counts of other results, such as dead letters.
+    /// Counts of observed events that are not operations, such as dead letters.
     pub sights: BTreeMap<&'static str, u64>,
     pub faults: BTreeMap<String, u64>,
 }
@@ -42,10 +42,11 @@ impl Demand {
     /// Operations that every workload performs.
     pub const KINDS: [&str; 7] = ["post", "send", "receive", "ack", "push", "get room", "describe document"];
 
-    /// Less frequent operations. Each requires a twentieth of the usual minimum.
+    /// Less frequent operations. Each must be acknowledged a twentieth as often as `Demand::operations` requires for
+    /// the common ones.
     pub const RARE: [&str; 4] = ["post again", "nack", "reject", "extend"];
 
-    /// Queue events that must be observed as often as the rare operations.
+    /// Queue events that a run must observe. Each has the same minimum count as the operations in `Demand::RARE`.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
     pub fn new(operations: u64) -> Demand {

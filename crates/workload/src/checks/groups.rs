@@ -39,7 +39,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     turns.iter().flat_map(|((_, group), items)| complaints(*group, items)).collect()
 }
 
-/// Maps each grouped item (queue and item number) to its group.
+/// Maps each item that was sent in an item group to that group. The key is the queue index and the item number.
 struct Groups {
     items: BTreeMap<(u16, u64), u16>,
 }
@@ -97,7 +97,8 @@ impl Item<'_> {
     fn is_settled_before(&self, revision: u64, at: u64) -> bool {
         let died = self.died.is_some_and(|died| died < revision);
         died || self.acks.iter().any(|ack| match ack.operation.revision() {
-            // A repeated ack returns a later revision than the ack that took effect.
+            // A repeated ack returns the current revision, not that of the original ack. For such an ack, compare times
+            // instead of revisions.
             Some(acked) => acked < revision || !ack.counted() && ack.operation.invoked < at,
             None => ack.operation.invoked < at,
         })

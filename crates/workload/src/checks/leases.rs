@@ -14,7 +14,8 @@ use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, History};
 
-/// Tolerated error of a lease's expiry under leader changes and clock faults (`docs/design/replication.md`).
+/// Time by which a lease may expire too early or too late because of leader changes and clock faults
+/// (`docs/design/replication.md`).
 pub const ALLOWANCE_US: u64 = 2_000_000;
 
 /// The leases of one item, and the calls that settled or extended them.
@@ -66,7 +67,8 @@ pub fn soonest(history: &History, room: usize) -> Option<i64> {
 }
 
 impl<'a> Item<'a> {
-    /// Adds a delivery. If a stream repeats an attempt that its consumer already holds, both count as one lease.
+    /// Adds a delivery. A stream may repeat a delivery that its consumer already holds; the repetition is merged into
+    /// the existing lease.
     fn take(&mut self, got: ObservedDelivery<'a>) {
         let attempt = got.attempt();
         let same = self
@@ -86,14 +88,15 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// Returns the earliest time at which the lease may have ended, not counting the tolerance.
+    /// Returns the earliest time at which the lease may have ended, without subtracting `ALLOWANCE_US`.
     fn earliest_end(&self, lease: &Lease<'_>) -> u64 {
         let mine = || self.settlements.iter().filter(|settlement| settlement.delivery.attempt == lease.attempt);
         let extended = |settlement: &Settlement<'_>| match settlement.kind {
             Kind::Extend { lease_us } => Some(settlement.operation.invoked.saturating_add(lease_us)),
             _ => None,
         };
-        // A consumer makes its calls sequentially, so the last extension applies.
+        // The last successful extension in the history sets the expiry. A consumer makes its calls one at a time, so
+        // the cluster also applied that one last.
         let counted = mine().filter(|settlement| settlement.counted()).filter_map(extended).next_back();
         let mut end = counted.unwrap_or(lease.since.saturating_add(lease.got.lease_us));
         end = end.min(lease.got.next_asked.unwrap_or(u64::MAX));
@@ -137,7 +140,8 @@ impl<'a> Item<'a> {
         for settlement in self.settlements.iter().filter(|settlement| settlement.counted()) {
             let Some(revision) = settlement.operation.revision() else { continue };
             let attempt = settlement.delivery.attempt;
-            // An extension creates no revision; it returns the current one.
+            // A lease extension creates no revision and returns the room's current one. A redelivery at that same
+            // revision therefore came before the extension.
             let is_extension = matches!(settlement.kind, Kind::Extend { .. });
             let newer = self.leases.iter().find(|newer| {
                 let is_before = |made: u64| made < revision || is_extension && made == revision;
@@ -221,7 +225,8 @@ mod tests {
     #[test]
     fn shortest_gap_from_lease_expiry_to_redelivery_is_reported() {
         assert_eq!(soonest(&held().end(), 0), None);
-        // Each receive is answered 1 ms after its invocation, and the second starts 6 s after the first.
+        // The second receive starts 6 s after the first one was answered, so about 1 s after the 5 s lease expired. The
+        // extra 3 ms come from the builder's 1 ms steps between invocations and replies.
         assert_eq!(soonest(&again(held().wait_ms(6_000), 2, 4).end(), 0), Some(1_003_000));
         assert_eq!(soonest(&again(held().wait_ms(4_000), 2, 4).end(), 0), Some(-997_000));
     }
@@ -267,7 +272,8 @@ mod tests {
         let other = by_stream(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
         assert_eq!(check(&again(by_stream(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
-        // The stream is old but the lease is recent: its revision is higher than that of a send invoked much later.
+        // The stream was opened at the start, but its lease (revision 6) began after a send made 10 s later (revision
+        // 5). The lease is therefore still running, and an immediate redelivery is a violation.
         let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
         let soon = again(late.handed_since(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);

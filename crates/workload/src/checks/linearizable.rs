@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::history::{Answer, Call, History, Outcome, Value};
 use crate::wgl::{self, Model, Order, Timed};
 
-/// The set of tokens in a document, represented by their count and the sum of their hashes.
+/// The set of text tokens (such as `[w3-17]`) in a document, represented by their count and the sum of their hashes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Tokens {
     count: u64,

@@ -61,8 +61,8 @@ fn items(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Finds sends that were not deduplicated although their message id was already acknowledged. Retries follow quickly,
-/// so the id cannot have expired.
+/// Finds sends that were not deduplicated although an earlier send with the same message id was acknowledged. The
+/// workload repeats an id soon after its first use, so the queue must still remember it.
 fn named_items(history: &History, room: usize) -> Vec<String> {
     let mut first: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut found = Vec::new();
@@ -140,7 +140,8 @@ mod tests {
         let once = || HistoryBuilder::begin().send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
         assert_eq!(check(&once().send_with(named, 2, 1, 2, 2).end(), 0).len(), 1);
-        // Either send may create the item if they overlap, or if the first has an unknown outcome.
+        // Of two sends with one message id, the second may create the item if they overlap, or if the first has an
+        // unknown outcome.
         let doubtful =
             || HistoryBuilder::begin().then(send_of(named, value(2, 1)), unknown()).send_with(named, 2, 1, 1, 1);
         assert_eq!(check(&doubtful().end(), 0), Vec::<String>::new());

@@ -1,8 +1,8 @@
 //! Checks the order of operations in a linear scan, using the room revision that each reply carries.
 //!
-//! *Revisions agree with real time*: an operation invoked after a reply has a higher revision than that reply, or at
-//! least the same one if it changed nothing. This catches lost acknowledged writes, writes applied twice in diverging
-//! histories, and reads served by a deposed leader.
+//! *Revisions agree with real time*: if operation B starts after A was answered, B's revision is higher than A's. If B
+//! changed nothing, its revision may also equal A's. This catches lost acknowledged writes, writes applied twice in
+//! diverging histories, and reads served by a deposed leader.
 //!
 //! *One revision for each change*: no two changes share a revision.
 
@@ -27,7 +27,7 @@ pub fn real_time(history: &History, room: usize) -> Vec<String> {
             }
         }
         let (Some(revision), Some((floor, answer))) = (operation.revision(), newest) else { continue };
-        // A retried post returns the revision of the original post.
+        // A retried post is exempt from this check, because it returns the old revision of the original post.
         let is_repetition = matches!(operation.call, Call::Post { again: true, .. });
         let agrees = if operation.made_a_revision() { revision > floor } else { revision >= floor };
         if !agrees && !is_repetition {
@@ -53,7 +53,8 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
         note(operation.revision().unwrap_or_default(), told(operation));
     }
     posted.sort_unstable();
-    // For messages whose reply was lost, take the revision from the log.
+    // A post whose reply was lost has no revision in the history, so take its revision from the room's final message
+    // log.
     for heard in &history.endings[room].log {
         if heard.value.is_none_or(|value| posted.binary_search(&value).is_err()) {
             note(heard.revision, format!("the message {}", super::named(heard.value)));

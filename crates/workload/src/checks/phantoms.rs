@@ -76,7 +76,8 @@ impl Asked {
             };
             let was_refused = matches!(operation.outcome, Outcome::Refused { .. });
             for value in operation.values() {
-                // A rejected value may have been resent successfully.
+                // A value counts as rejected only if every write of it was rejected, because a resend may have
+                // succeeded.
                 kind.entry(*value).and_modify(|refused| *refused &= was_refused).or_insert(was_refused);
             }
         }

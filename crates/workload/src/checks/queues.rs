@@ -1,9 +1,9 @@
-//! Checks *acknowledged items are delivered, and never after their acknowledgement*. An item whose send was
-//! acknowledged is delivered with its original body and revision until a consumer acks it or it is dead-lettered, and
-//! never afterwards.
+//! Checks *acknowledged items are delivered, and never after their acknowledgement*. Once its send is acknowledged, an
+//! item must be delivered with its original body and revision. After a consumer has acked it, or it was dead-lettered,
+//! it must not be delivered again.
 //!
-//! Every queue is drained at the end, so an item that was neither acked nor dead-lettered has been lost. A send that
-//! was deduplicated by message id also counts as acknowledged, so the original item must exist.
+//! Every queue is drained at the end, so an item that was neither acked nor dead-lettered has been lost. If a send is
+//! reported as a duplicate of an earlier message id, the original item must exist too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,7 +84,7 @@ fn note_send<'a>(
     found
 }
 
-/// Finds values that a send reported as duplicates although the queue never contained them.
+/// Finds lost items: a send was told that its value is a duplicate, but the queue never contained that value.
 fn lost_repetitions(
     history: &History,
     room: usize,
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
-        // The old stream may already have had the delivery in flight.
+        // On a stream that was opened before the ack, the same delivery is valid: it may already have been in flight.
         let on_its_way = acked(handed(Some(2))).handed_since(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());
     }

@@ -1,7 +1,8 @@
-//! Checks *strong reads are complete*. A document read must contain every push acknowledged up to the read's revision
-//! and none after it. A queue's reported size must be within the possible range.
+//! Checks *strong reads are complete*. A document read must contain every acknowledged update up to the read's
+//! revision, and no update with a higher revision. A queue's reported size must lie between the smallest and the
+//! largest size that the history allows.
 //!
-//! The size is only known as a range, because sends and acks with unknown outcomes may have taken effect, and items may
+//! The history does not give an exact size: sends and acks with unknown outcomes may have taken effect, and items may
 //! have been dead-lettered at any time.
 
 use std::collections::BTreeSet;
@@ -81,7 +82,7 @@ fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: 
                 sent_most += if may_have_happened && until(operation) { count } else { 0 };
                 sent_least += if answer.is_some() && before(operation) { count } else { 0 };
             }
-            // Rejected items leave the queue too.
+            // A nack with `reject` dead-letters the item, which shrinks the queue just as an ack does.
             (
                 Call::Ack { queue: of, deliveries } | Call::Nack { queue: of, deliveries, .. },
                 Some(Answer::Acked { results }),

@@ -15,7 +15,7 @@ impl Model for Room {
 
     fn step(&self, (call, told): &Self::Operation) -> Option<Room> {
         let Room(label) = *self;
-        // The next state and the expected reply.
+        // Compute the room's label after the call, and the reply that a correct cluster gives.
         let (after, truth) = match (*call, label) {
             (RareCall::CreateRoom { label, .. }, None) => (Some(label), RareOutcome::Done),
             (RareCall::CreateRoom { .. }, Some(_)) => (label, RareOutcome::Present),
@@ -32,8 +32,8 @@ impl Model for Room {
     }
 }
 
-/// Checks all rooms that were created and deleted. They are separate from the workload's rooms, so this runs only for
-/// room 0.
+/// Checks the extra rooms that the run creates and deletes. The caller invokes each check once per permanent room. This
+/// check does not depend on that room, so it runs only when `room` is 0.
 pub fn check(history: &History, room: usize) -> Vec<String> {
     if room != 0 {
         return Vec::new();
@@ -62,7 +62,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     rooms.into_iter().filter_map(complaint).collect()
 }
 
-/// Returns the room that the operation reads or changes. `None` if it was rejected regardless of the room's state.
+/// Returns the room that the operation reads or changes. Returns `None` for an operation that was rejected for a reason
+/// unrelated to the room's state.
 fn room_of(rare_call: &RareOperation) -> Option<u16> {
     if matches!(rare_call.told, RareOutcome::Refused(_)) {
         return None;

@@ -1,7 +1,8 @@
-//! Checks *a session's writes keep their order*: its durable frames are applied in the order they were sent, even with
-//! several in flight during a failover.
+//! Checks *a session's writes keep their order*: they are applied in the order they were sent, even if several are in
+//! flight during a failover.
 //!
-//! Read-your-writes and monotonic reads follow from what [`order`](super::order) checks for all clients.
+//! Read-your-writes and monotonic reads need no check here: [`order`](super::order) already checks that revisions never
+//! go back in time, for any client.
 
 use std::collections::BTreeMap;
 

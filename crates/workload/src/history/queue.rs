@@ -22,7 +22,7 @@ pub struct ItemOptions {
     pub group: Option<u16>,
     /// True if the item's value is also used as its message id.
     pub named: bool,
-    /// True if the same message id was sent shortly before, with any outcome.
+    /// True if the item is a resend: its message id was sent shortly before, whether or not that send succeeded.
     pub again: bool,
     /// Length of a large body; none for a small one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,8 @@ pub struct Consumption {
     pub room: usize,
     pub queue: u16,
     pub lease_ms: u64,
-    /// Times at which the consumer opened its streams. Earlier leases may end then.
+    /// Times at which the consumer opened its streams. Opening a stream can end the leases that it got through earlier
+    /// streams.
     #[serde(default)]
     pub streams: Vec<u64>,
     /// The deliveries, in the order they arrived.
@@ -57,8 +58,7 @@ pub struct StreamDelivery {
     /// Time at which the consumer opened the stream that carried this delivery.
     pub asked: u64,
     pub at: u64,
-    /// Revision that created the lease. `None` for a delivery that the consumer already held, which each new stream may
-    /// repeat.
+    /// Revision that created the lease. `None` if a new stream repeated a delivery that the consumer already held.
     pub revision: Option<u64>,
     pub received: Received,
 }

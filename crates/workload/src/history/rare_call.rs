@@ -1,8 +1,8 @@
 //! Records the less frequent operations: creating and deleting rooms, renaming and deleting documents, presence, and
 //! ephemeral messages.
 //!
-//! They use different rooms than the main workload, whose rooms are never deleted. The room operations have their own
-//! linearizability check.
+//! These operations run in rooms of their own, because the main workload's rooms must never be deleted. The room
+//! operations have their own linearizability check.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,8 @@ pub enum RareCall {
     GetRoom {
         room: u16,
     },
-    /// Sets the room's label. `expected` is the label that was read together with the etag used as precondition.
+    /// Sets the label in the room's metadata. If the update is conditional on an etag, `expected` is the label that the
+    /// room had when that etag was read.
     UpdateRoom {
         room: u16,
         label: u32,

@@ -10,7 +10,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Minimum length of a small body, and the number of possible lengths from there.
+/// Lengths of small bodies, as (minimum, number of different lengths): 48 to 511 bytes.
 const SMALL_BYTES: (usize, u64) = (48, 464);
 
 /// A unique value, identified by writer and serial number. Each writer writes to a single resource of one room.
@@ -59,7 +59,7 @@ impl Value {
         (length == body.len() && value.body_of(length) == body).then_some(value)
     }
 
-    /// Returns the token that a writer types for the value.
+    /// Returns the text that an editor inserts into a document for this value, such as `[w3-17]`.
     pub fn token(self) -> String {
         format!("[{self}]")
     }
@@ -126,7 +126,7 @@ impl TryFrom<String> for Value {
 pub struct Values {
     /// Sorted ranges, each as (writer, first serial, last serial).
     runs: Vec<(u32, u32, u32)>,
-    /// Text that is not a valid token, and duplicate tokens.
+    /// Invalid parts of the document: text that is not a token such as `[w3-17]`, and tokens that occur twice.
     pub odd: Vec<String>,
 }
 
@@ -196,7 +196,8 @@ mod tests {
             assert_eq!(Value::of_body(&body[..length]), None, "{length}");
         }
         assert_eq!(Value::of_body(&[&body[..], &[0]].concat()), None);
-        // Splicing two bodies is detected, because their padding differs from the first byte.
+        // A body whose first 100 bytes come from a body of another length must not parse, because the two have
+        // different padding.
         let other = value(3, 17).body_of(16 << 10);
         assert_eq!(Value::of_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
     }

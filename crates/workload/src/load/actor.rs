@@ -13,8 +13,9 @@ use super::reply::{CallResult, outcome_of};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, Outcome};
 
-/// Timeout after which an operation's outcome is unknown. It is longer than an election or a restart but shorter than
-/// most outages, so that runs see both replies after a failover and timeouts.
+/// Timeout after which an operation's outcome is recorded as unknown. It is longer than an election or a restart, so
+/// some operations get their reply after a failover. It is shorter than most injected outages, so other operations time
+/// out.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 /// Time limit for resuming a session; the same as a call's timeout.
 const RECONNECT_FOR: Duration = ANSWER_WITHIN;
@@ -48,7 +49,8 @@ pub fn pace(every: Duration) -> Interval {
 }
 
 impl Actor {
-    /// Waits for the actor's next turn. Returns false if the run has stopped or the history is full.
+    /// Waits until the timer allows the actor's next action. Returns false if the run has stopped or the history is
+    /// full.
     pub async fn turn(&mut self) -> bool {
         tokio::select! {
             _ = self.stopped.wait_for(|stopped| *stopped) => false,

@@ -66,7 +66,7 @@ fn new_item(value: Value, options: &ItemOptions) -> NewItem {
 #[derive(Debug, Clone)]
 pub struct Sizes {
     dice: Dice,
-    /// Sends per thousand that have large items.
+    /// Number of sends per thousand that include large items.
     large_sends: usize,
 }
 

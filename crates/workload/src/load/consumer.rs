@@ -23,10 +23,11 @@ const RECEIVE_ITEMS: usize = 6;
 /// Lease duration: much longer than an ack takes, but short enough that many leases expire in a run.
 pub const LEASE: Duration = Duration::from_secs(5);
 const WAIT: Duration = Duration::from_millis(500);
-/// Percentage of deliveries that are never acked, and percentage acked only after their lease has expired.
+/// Percentage of deliveries that are never acked. `LATE` is the percentage that is acked only after the lease has
+/// expired.
 const FORGOTTEN: usize = 4;
 const LATE: usize = 4;
-/// Time from a delivery to its late acknowledgement.
+/// Time for which a consumer holds a delivery that it acks late on purpose. It is longer than the lease.
 pub const LATE_AFTER: Duration = Duration::from_secs(7);
 /// Percentage of turns on which a consumer closes its session without settling the deliveries it holds.
 const LEAVING: usize = 2;
@@ -141,8 +142,8 @@ pub fn ids(deliveries: &[Delivery]) -> Vec<DeliveryId> {
     deliveries.iter().map(|Delivery { item, attempt }| DeliveryId { item: *item, attempt: *attempt }).collect()
 }
 
-/// Returns the request id for a call on these deliveries. It is unique, because a consumer makes each kind of call once
-/// per delivery and item numbers are unique per queue.
+/// Returns the request id for a call on these deliveries, built from the actor, the kind of call, the queue and the
+/// first delivery. The id is unique, because a consumer makes each kind of call only once per delivery.
 pub fn request_id(actor: &Actor, what: &str, queue: u16, deliveries: &[Delivery]) -> String {
     let Delivery { item, attempt } = deliveries.first().copied().unwrap_or_default();
     format!("{what}-{}-{queue}-{item}-{attempt}", actor.number)

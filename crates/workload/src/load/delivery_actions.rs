@@ -14,7 +14,7 @@ use super::queues::OPTIONS_QUEUE;
 use super::reply::CallResult;
 use crate::history::{Call, Delivery};
 
-/// Percentage of deliveries that get each action. The rest are acked at once.
+/// Percentages of deliveries that the consumer ignores, acks late, nacks, rejects or extends. It acks the rest at once.
 const FORGOTTEN: usize = 5;
 const LATE: usize = 5;
 const NACKED: usize = 10;
@@ -22,7 +22,7 @@ const REJECTED: usize = 4;
 const EXTENDED: usize = 6;
 /// Maximum redelivery delay of a nack.
 const DELAY: Duration = Duration::from_secs(5);
-/// Length of a lease extension, and the maximum time from the extension to the ack.
+/// Length of a lease extension. The consumer acks an extended delivery within `ACKED_WITHIN`.
 const EXTENSION: Duration = Duration::from_secs(6);
 const ACKED_WITHIN: Duration = Duration::from_secs(4);
 
@@ -35,7 +35,8 @@ pub struct DeliveryActions {
     extended: Vec<Delivery>,
     /// Deliveries to ack later, sorted by due time.
     later: VecDeque<(Instant, Delivery)>,
-    /// All deliveries for which an action was chosen, including ignored ones. A stream may deliver them again.
+    /// All deliveries for which an action was chosen, including ignored ones. If a stream repeats one of them, no
+    /// second action is chosen.
     decided: BTreeSet<Delivery>,
 }
 

@@ -1,8 +1,8 @@
-//! Editors that insert tokens into documents, building on each other's edits.
+//! Editors that insert tokens such as `[w3-17]` into documents, building on each other's edits.
 //!
-//! If the outcome of a push is unknown, the editor discards its replica and continues with a new Yjs client id, so no
-//! clock is used for two updates. Replicas therefore hold only committed updates. If the server rejects an update built
-//! on them, it has lost data.
+//! If the outcome of a push is unknown, the editor discards its copy of the document. It continues with a new Yjs
+//! client id, so that no Yjs clock value is used for two different updates. An editor's copy therefore holds only
+//! committed updates. If the server rejects an update that builds on them, the server has lost data.
 
 use bytes::Bytes;
 use conclave_client::UpdateKind;
@@ -61,7 +61,7 @@ impl DocumentEditor {
         *self = DocumentEditor::new(actor, self.document);
     }
 
-    /// Inserts and pushes one token. Returns false unless the push was acknowledged.
+    /// Inserts one text token into the local document and pushes the update. Returns true if the push was acknowledged.
     async fn type_one(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
         self.serial += 1;
         let value = Value { writer: self.writer, serial: self.serial };

@@ -1,9 +1,11 @@
 //! The final phase of a run: with all hosts up and no writers, reads all data back.
 //!
-//! First the queues are drained, which is recorded like any other operation, and their dead letters are listed. Then
-//! each room is read in full: its log, its documents (through long-lived and new readers), and the messages that
-//! subscribers missed. A timed-out write may still be applied meanwhile; the room's revision then changes, and the room
-//! is read again.
+//! First the queues are drained, and their dead letters are listed. The receives and acks of the drain are recorded in
+//! the history too. Then each room is read in full: its log, its documents, and the messages that subscribers missed.
+//! Documents are read both by readers that stayed open during the run and by new ones.
+//!
+//! A write that timed out earlier may still be applied during this phase. The room's revision then changes, and the
+//! room is read again.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -116,7 +118,7 @@ async fn empty_once(actor: &Actor, queue: u16) {
     let (_, Answer::Received { deliveries }) = received(&response) else { return };
     let deliveries: Vec<Delivery> = deliveries.into_iter().map(|received| received.delivery).collect();
     if !deliveries.is_empty() {
-        // The outcome is recorded, and items whose ack failed are redelivered.
+        // The result can be ignored: `ack` records it in the history, and items whose ack failed are redelivered.
         let _ = ack(actor, None, queue, deliveries).await;
     }
 }

@@ -31,16 +31,19 @@ const WAIT: Duration = Duration::from_millis(500);
 const RECEIVE_ITEMS: u32 = 128;
 /// Number of consumers per room that never ack.
 const IDLE: usize = 3;
-/// Items per receive for the late consumer, and the maximum delay of its ack after the lease expires.
+/// Items per receive for the consumer that acks too late on purpose. It acks at most `LATE_BY` after the lease has
+/// expired.
 const LATE_ITEMS: u32 = 8;
 const LATE_BY: Duration = Duration::from_secs(2);
-/// Items per send while filling the queue. Afterwards one item is sent per `NOW_AND_THEN`, so that writes continue.
+/// Items per send while filling the queue. Once the queue is filled, one more item is sent at intervals of
+/// `NOW_AND_THEN`, so that writes continue.
 const FILL: u32 = 100;
 const NOW_AND_THEN: Duration = Duration::from_secs(1);
-/// Interval between an actor's turns. It can be short, because a receive itself waits for items.
+/// Interval between an actor's requests. A short interval does not cause busy polling, because a receive blocks while
+/// no item is ready.
 const PACE: Duration = Duration::from_millis(20);
-/// Wanted expiries per item, which sets the queue size: small enough that the run spans many leader changes, large
-/// enough that it finishes.
+/// Number of lease expiries to force per item. The number of queued items is the wanted total divided by this. With
+/// more items the run would end before many leader changes had occurred; with fewer it would take too long.
 const SHARE_OF_WANTED: u64 = 80;
 const FEWEST_ITEMS: u64 = 20;
 const MOST_ITEMS: u64 = 900;
@@ -54,7 +57,7 @@ pub struct Expiries {
 /// Result of the lease expiry workload.
 pub struct Forced {
     pub history: History,
-    /// Number of expired leases, derived from the delivered attempt numbers.
+    /// Number of expired leases, counted from the attempt numbers of the deliveries: each redelivery means one expiry.
     pub ended: u64,
     /// Number of failed deliveries according to the queues' own counters.
     pub counted: u64,
@@ -180,7 +183,7 @@ async fn fill(mut actor: Actor, items: u32) {
         let batch = Batch::plain((serial + 1..=serial + count).map(|serial| Value { writer, serial }));
         serial += count;
         let request = batch.request(&actor.name, DEFAULT_QUEUE, format!("fill-{writer}-{serial}"));
-        // The outcome is recorded, and the exact number of items does not matter.
+        // The result can be ignored: `ask` records it in the history, and the exact number of items does not matter.
         let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
         if serial >= items {
             tokio::select! {
@@ -214,7 +217,8 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut receives = 0;
     while actor.turn().await {
         if let Some((_, deliveries)) = late.pop_front_if(|(due, _)| *due <= Instant::now()) {
-            // The ack is expected to be stale; its outcome is recorded.
+            // The lease has expired, so the ack is expected to be answered as stale. `ack` records the result in the
+            // history.
             let _ = ack(&actor, None, DEFAULT_QUEUE, deliveries).await;
         }
         if ended.is_enough() {
@@ -232,8 +236,8 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     }
 }
 
-/// Builds a receive request with a unique consumer name. A consumer that lets all its leases expire would get those
-/// items only one at a time.
+/// Builds a receive request with a new consumer name each time. If one consumer let all its leases expire, the queue
+/// would treat that as a crash and redeliver the items one at a time.
 fn receive(actor: &Actor, number: u64, most: u32) -> (ReceiveItemsRequest, Call) {
     let consumer = format!("{}-{number}", actor.number);
     let request = ReceiveItemsRequest { consumer, ..receive_request(&actor.name, DEFAULT_QUEUE, most, WAIT, LEASE) };

@@ -123,7 +123,7 @@ impl Transcript {
         true
     }
 
-    /// Records errors which mean that the server no longer knows a revision that it has already sent.
+    /// Records the error as an interruption if it means that the server has lost a revision that it sent earlier.
     fn note_refusal(&mut self, error: &ClientError) {
         let code = error.code;
         if [tonic::Code::OutOfRange, tonic::Code::NotFound, tonic::Code::DataLoss].contains(&code) {
@@ -131,7 +131,7 @@ impl Transcript {
         }
     }
 
-    /// Reads the log until the stream is live. Used at the end of a run, when posting has stopped.
+    /// Reads the room's message log until the stream has caught up. Used at the end of a run, when posting has stopped.
     pub async fn complete(&mut self, client: &Client, room: &str) -> Result<()> {
         let mut stream = self.open(client, room).await?;
         loop {
@@ -187,7 +187,8 @@ impl Copy {
         client.open_document(OpenDocumentRequest { name, state_vector, ..Default::default() }).await
     }
 
-    /// Applies one element of the stream. Returns `None` if the stream has ended, otherwise whether it is now live.
+    /// Applies one element of the stream. Returns `None` if the stream has ended, otherwise whether it has caught up
+    /// with the document.
     fn take(&mut self, told: Option<Result<Update, ClientError>>, assembly: &mut Assembly) -> Option<bool> {
         let update = told?.ok()?;
         match news(update, assembly) {
@@ -208,7 +209,8 @@ impl Copy {
         }
     }
 
-    /// Applies updates until the stream is live. Used at the end of a run, when editing has stopped.
+    /// Applies updates until the stream has caught up with the document. Used at the end of a run, when editing has
+    /// stopped.
     pub async fn complete(&mut self, client: &Client, room: &str) -> Result<DocumentCopy> {
         let mut stream = self.open(client, room).await?;
         let mut assembly = Assembly::default();

@@ -26,7 +26,8 @@ fn posted(response: &PostMessageResponse) -> (u64, Answer) {
     (response.revision, Answer::Done)
 }
 
-/// Posts in bursts through a session. After each burst it reads the room, which must reflect those posts.
+/// Posts bursts of messages through a session. After each burst it reads the room, whose revision must include those
+/// posts.
 pub async fn post_in_session(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while let Some(attached) = actor.attach().await {
@@ -59,8 +60,9 @@ async fn get_room(actor: &Actor, attached: &Attached) -> CallResult<GetRoomRespo
     actor.ask(Some(attached.number), Call::GetRoom, send, |read: &GetRoomResponse| (read.revision, Answer::Done)).await
 }
 
-/// Posts by unary calls with a request id. Retries of an unanswered call are recorded as one operation. An acknowledged
-/// call is sometimes repeated as a separate operation, and must get the same reply.
+/// Posts messages by unary calls with a request id. A call and its retries after lost replies are recorded as one
+/// operation. Sometimes an acknowledged call is sent again, and recorded as a separate operation. It must get the same
+/// reply as the original.
 pub async fn post_by_calls(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while actor.turn().await {
@@ -75,8 +77,8 @@ pub async fn post_by_calls(mut actor: Actor) {
     }
 }
 
-/// Posts a message, retrying if the cluster is unavailable. If no attempt succeeds, returns the first error, which
-/// determines whether the write may have happened.
+/// Posts a message, retrying if the cluster is unavailable. If no attempt succeeds, returns the first error: the first
+/// attempt may have taken effect, even if later ones were rejected.
 async fn call(actor: &Actor, value: Value) -> Result<PostMessageResponse, ClientError> {
     let request = || request(&actor.name, value, format!("post-{value}"));
     let first = match actor.client.post_message(request()).await {
@@ -98,7 +100,8 @@ pub async fn flood(actor: Actor, posts: u32) {
         let value = Value { writer, serial };
         let request = request(&actor.name, value, format!("flood-{value}"));
         let call = Call::Post { value, again: false };
-        // The outcome is recorded. A flood is meant to get most of its posts rejected.
+        // The result can be ignored: `ask` records it in the history, and most posts of a flood are expected to be
+        // rejected.
         let _ = actor.ask(None, call, || actor.client.post_message(request), posted).await;
     };
     futures::future::join_all((1..=posts).map(post)).await;

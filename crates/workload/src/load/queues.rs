@@ -21,7 +21,8 @@ pub const QUEUES: u16 = 2;
 
 /// The cluster's default for `max_attempts`.
 const DEFAULT_ATTEMPTS: u32 = 10;
-/// Low enough that dead letters occur, but high enough that most items are acked.
+/// `max_attempts` of the queue whose items have options. It is low enough that dead letters occur, but high enough that
+/// most items are acked.
 const RICH_ATTEMPTS: u32 = 3;
 const RICH_BACKOFF: Duration = Duration::from_millis(300);
 /// Page size for listing dead letters.

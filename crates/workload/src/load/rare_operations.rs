@@ -21,11 +21,12 @@ use crate::news::ROOT;
 
 /// Number of rooms that are repeatedly created and deleted.
 const ROOMS: u16 = 2;
-/// Metadata key whose value identifies the write that last changed the room.
+/// Key in a room's metadata under which each create or update stores a unique number, so that a read shows which write
+/// it saw.
 const LABEL: &str = "label";
 /// Base of the Yjs client ids for scratch documents, chosen not to collide with other ids.
 const SCRATCH_CLIENTS: u64 = 1 << 41;
-/// Time for which a stream is read.
+/// Time for which an actor reads each event stream that it opens.
 const LISTENS_FOR: Duration = Duration::from_millis(300);
 
 /// The room state that an actor last read, used as the precondition of its next update.
@@ -164,7 +165,7 @@ async fn hear<R: conclave_client::StreamRequest>(stream: Option<EventStream<R>>)
             }
         }
     };
-    // A timeout is fine: the stream need not become live in this time.
+    // A timeout is not an error: the stream is not required to catch up within this short time.
     let _ = timeout(LISTENS_FOR, listening).await;
 }
 

@@ -52,7 +52,8 @@ pub fn counted(read: &GetQueueResponse) -> (u64, Answer) {
     (read.revision, Answer::Counted { size: read.queue.as_ref().map_or(0, |queue| queue.size) })
 }
 
-/// Converts a document read to its history record. If the text is unreadable, the error is recorded as invalid content.
+/// Converts a document read to its history record. If the text cannot be extracted, the error message is recorded in
+/// its place, and the checker reports it as invalid content.
 fn holds(read: &DescribeDocumentResponse) -> (u64, Answer) {
     let values = match described_text(&read.json) {
         Ok(text) => Values::of_text(&text),

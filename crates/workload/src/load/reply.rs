@@ -22,8 +22,8 @@ impl<T> CallResult<T> {
     }
 }
 
-/// Classifies an error, choosing unknown when in doubt. If an operation were wrongly recorded as rejected, the checker
-/// would report its effect as phantom data.
+/// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. If an operation that
+/// took effect were recorded as rejected, the checker would wrongly report its data as a violation.
 pub fn outcome_of(error: &ClientError) -> Outcome {
     let named = error.reason.map_or_else(|| format!("{:?}", error.code), reason_name);
     let refused_by_code = matches!(

@@ -1,4 +1,5 @@
-//! Sends items with options: groups, delays, priorities, and message ids, some of which are sent twice.
+//! Sends items with options: groups, delays, priorities and message ids. Some items with a message id are sent twice,
+//! to test deduplication.
 
 use std::time::Duration;
 
@@ -13,15 +14,16 @@ use crate::history::{ItemOptions, Value};
 const BATCH: usize = 3;
 /// The actor alternates between a session and unary calls, switching after this many turns.
 const TURNS: usize = 50;
-/// Percentage of sends that repeat the previous send's items that had a message id.
+/// Percentage of sends that test deduplication, by repeating those items of the previous send that had a message id.
 const AGAIN: usize = 20;
-/// Percentage of items that get each option. Items in a group never have a delay.
+/// Percentages of items that get a group, a delay, a priority or a message id. Items in a group never have a delay.
 const GROUPED: usize = 40;
 const DELAYED: usize = 15;
 const PRIORITISED: usize = 30;
 const NAMED: usize = 60;
 const GROUPS: usize = 3;
-/// Maximum delay: well above the checker's tolerance for leases, and far below the length of a run.
+/// Maximum delivery delay of an item. It is well above the checker's timing tolerance, so that an early delivery is
+/// detected, and far below the length of a run.
 const DELAY: Duration = Duration::from_secs(5);
 
 pub async fn send(mut actor: Actor) {
@@ -48,7 +50,8 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = items.next(&mut actor);
-            // The request id is unique per send, so resent items are deduplicated only by message id.
+            // Each send gets a new request id. Only the message id can then make the queue drop a resent item, which is
+            // what we test.
             let request_id = format!("rich-{}-{}", items.writer, items.sends);
             let request = batch.request(&actor.name, OPTIONS_QUEUE, request_id);
             // The outcome is recorded and does not affect the next batch, even one that repeats these items.
@@ -73,7 +76,7 @@ impl Items {
             let again = self.last.0.iter().map(|(value, options)| (*value, ItemOptions { again: true, ..*options }));
             batch.0.extend(again);
         }
-        // A send that repeats items need not contain any new ones.
+        // Add at least one new item, unless the batch already holds resent items.
         let fewest = usize::from(batch.0.is_empty());
         for _ in 0..fewest + actor.dice.roll(BATCH) {
             self.serial += 1;

@@ -1,7 +1,7 @@
 //! Consumes the queue with item options through a delivery stream, under one consumer name for the whole run.
 //!
-//! When the consumer reopens its stream, its outstanding deliveries have failed if the gateway reported the disconnect.
-//! Otherwise they are sent again.
+//! The consumer sometimes drops its stream and opens a new one. If the gateway reported the disconnect, the deliveries
+//! that the consumer held count as failed. Otherwise the new stream repeats them.
 
 use conclave_client::{ClientError, EventStream, Update, UpdateKind};
 use conclave_proto::v1::ConsumeItemsRequest;
@@ -41,8 +41,8 @@ fn request(actor: &Actor) -> ConsumeItemsRequest {
     }
 }
 
-/// Handles the next stream element, or settles deliveries if the actor's turn comes first. Returns false when the
-/// stream should be closed.
+/// Waits for the next stream element or the actor's timer. Handles the element, or on the timer sends the acks, nacks
+/// and extensions that are due. Returns false when the stream should be closed.
 async fn next(
     actor: &mut Actor,
     stream: &mut EventStream<ConsumeItemsRequest>,
@@ -73,7 +73,8 @@ fn take(
 ) -> bool {
     let Some(Ok(update)) = told else { return false };
     let UpdateKind::Events(batch) = update.kind else { return true };
-    // Undecodable deliveries are never acked, so the checker will find their queue non-empty at the end.
+    // Deliveries that cannot be decoded are never acked. The failure is not hidden: the checker reports the items left
+    // in the queue at the end.
     let Ok(events) = batch.events() else { return false };
     for event in events {
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
