@@ -79,8 +79,8 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
         let mut deletion = vec![0];
         write_deletions(clocks().collect(), &mut deletion);
         repair = Some(Bytes::from(deletion));
-        // Add the deletions to the parts too: other editors may have received the omitted elements directly from the
-        // writer.
+        // Other editors may have received the omitted elements directly from their author. Add the deletion of these
+        // elements to the updates for the room too, so that those editors also remove them.
         deleted.extend(clocks());
         deleted = joined(deleted);
     }

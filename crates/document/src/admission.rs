@@ -97,8 +97,8 @@ pub(crate) struct Survey {
     /// The update's delete set: deleted clock ranges, grouped by client.
     pub deleted: Vec<AddedClocks>,
     pub subdocuments: usize,
-    /// True if any element is a type, is inside a nested type, has a map key or is garbage-collected. If false, all
-    /// elements are list items of root types.
+    /// False if all elements are plain list items directly in root types. True if any element is a shared type, is
+    /// inside a nested type, has a map key or is garbage-collected.
     pub is_structured: bool,
     /// The added clock ranges in causal order. Set only if the update has blocks of several clients.
     pub steps: Vec<AddedClocks>,
@@ -106,7 +106,8 @@ pub(crate) struct Survey {
     parents: Vec<Id>,
 }
 
-/// Runs [`survey`], and also checks the nesting depth if the update inserts many types.
+/// Parses the update with [`survey`]. If it inserts more shared types than the nesting limit, also checks how deeply
+/// they are nested.
 pub(crate) fn survey_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
     let survey = survey(piece, bounds)?;
     if survey.types > MAX_NESTED_TYPES {

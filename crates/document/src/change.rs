@@ -18,8 +18,8 @@ pub use patch::{MAX_PATCH_OPERATIONS, Patch};
 pub use text::TextEdit;
 
 /// Maximum number of bytes that one change may scan, assuming that each operation scans the whole document. This allows
-/// about 1,000 operations on 2 MiB, or 64 on a document of maximum size, and takes about as long as loading that
-/// document.
+/// about 1,000 operations on a 2 MiB document, or 64 on a document of maximum size. Scanning this much takes about as
+/// long as loading a document of maximum size.
 const MAX_SCANNED_BYTES: usize = 2 << 30;
 
 /// A requested change to a document.

@@ -1,9 +1,13 @@
-//! Document compaction: merges a document's base and its tail of updates into a new base.
+//! Document compaction: merges a document's stored snapshot (the base) and its later updates (the tail) into a new
+//! base.
 //!
 //! Deleted content is garbage-collected, as Yjs does by default, and only its clocks remain. Replicas may compact at
-//! different times: a collected element still orders its neighbours, and content inserted into a collected type is
-//! collected too, just as it would have been deleted. The bytes may differ between replicas, but the state vector and
-//! delete set do not. The new base is returned only after it has been reloaded and both were verified.
+//! different times and still agree, for two reasons:
+//! - A garbage-collected element still determines the order of its neighbours.
+//! - Content inserted into a garbage-collected type is collected too. Without compaction, it would have been deleted.
+//!
+//! The bytes may differ between replicas, but the state vector and delete set do not. The new base is returned only
+//! after it has been reloaded and its state vector and delete set were verified.
 
 use bytes::Bytes;
 use conclave_types::{AddedClocks, Clocks, YjsClient};
@@ -35,7 +39,8 @@ impl From<Panicked> for CompactionError {
     }
 }
 
-/// Merges base and tail into one update. `clocks` is the state vector that the result must have.
+/// Merges the document's snapshot `base` and its later updates `tail` into one update. `clocks` is the state vector
+/// that the result must have.
 pub fn compact(base: Option<&[u8]>, tail: &[Bytes], clocks: &Clocks) -> Result<Bytes, CompactionError> {
     let pieces = Pieces::read(base, tail)?;
     let before = pieces.load(|txn| txn.gc(None))?;

@@ -1,8 +1,11 @@
 //! Uses the delete set of an editor's sync reply to skip or shrink the reply.
 //!
-//! Yjs answers a state vector with its whole delete set, because clocks do not show which deletions are new. A reply
-//! that has only deletions, from a client that just received the document, is therefore usually redundant. Yjs also
-//! sends deleted content in full while the user can still undo or redo it, for example an undone paste.
+//! Clocks do not show which deletions are new, so Yjs includes its whole delete set in every reply to a state vector.
+//! If a client has just received the document and replies with only deletions, the server usually has them all, and the
+//! reply can be skipped.
+//!
+//! Yjs also sends deleted content in full while the user can still undo or redo it, for example an undone paste.
+//! Removing that content shrinks the reply.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +78,8 @@ impl Visitor for Collecting<'_> {
     }
 
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
-        // Skip types, which may contain other elements, and blocks that are already collected.
+        // Only plain content is garbage-collected here. Skip shared types, which may contain other elements, and blocks
+        // that are already garbage-collected.
         let is_plain = block.content == Content::Plain && block.place != Place::Gone;
         if is_plain && self.deletions.hold(block.client, &[(block.clock, block.clock + block.len)]) {
             self.bytes.extend(&self.update[self.copied..block.bytes.0]);

@@ -135,7 +135,8 @@ fn follow(old: &[u32], new: &[u32]) -> Option<Vec<(usize, usize)>> {
         return Some(Vec::new());
     }
     let most = MAX_EDITS.min(MAX_STEPS / (old.len() + new.len())).min(old.len() + new.len());
-    // `reach` holds the furthest index in `old` on each diagonal. Diagonal k is at index k + most + 1.
+    // `reach` holds the furthest index in `old` reached on each diagonal of Myers' edit graph. Diagonal k is stored at
+    // index k + most + 1.
     let middle = most + 1;
     let mut reach = vec![0_usize; 2 * middle + 1];
     let mut trace: Vec<Vec<usize>> = Vec::new();
@@ -162,7 +163,8 @@ fn walk_back(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> V
     let (mut left, mut right) = (old.len(), new.len());
     let mut pairs = Vec::new();
     for (edits, reach) in trace.iter().enumerate().rev() {
-        // `reach` is the state after `edits` edits, one edit before the current position.
+        // `reach` holds the furthest index in `old` on each diagonal after `edits` edits. The current position is one
+        // edit further, so look up the diagonal that it was reached from.
         let known = |diagonal: usize| {
             let index = (diagonal + edits).checked_sub(middle)?;
             reach.get(index).copied().filter(|_| index % 2 == 0)
@@ -207,7 +209,8 @@ fn anchors(old: &[u32], new: &[u32]) -> Vec<(usize, usize)> {
         .filter(|(_, element)| in_old.get(element).is_some_and(Option::is_some))
         .filter_map(|(at, element)| Some((at, (*in_new.get(element)?)?)))
         .collect();
-    // `lasts` holds the last pair of the best subsequence of each length. `before` holds each pair's predecessor.
+    // Find the longest subsequence of `pairs` whose indexes in `new` ascend. For each length, `lasts` holds the pair
+    // with the lowest such index that ends a subsequence of that length. `before` holds each pair's predecessor.
     let (mut lasts, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
     for (index, (_, place)) in pairs.iter().enumerate() {
         let length = lasts.partition_point(|last| pairs[*last].1 < *place);
@@ -289,7 +292,7 @@ mod tests {
 
     #[test]
     fn diff_beyond_the_edit_limit_still_matches_unique_elements() {
-        // Every second element is new, which exceeds `MAX_EDITS`.
+        // Replace every second of 8,000 elements, so that the edit distance exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();
         let hunks = hunks(&old, &new);

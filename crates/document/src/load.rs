@@ -1,11 +1,11 @@
 //! Loads a stored document into yrs.
 //!
-//! Updates are applied in transactions of a few hundred. yrs merges consecutively typed text only on commit. Until then
-//! every keystroke is its own block, and each block split shifts a long list. The recorded trace of 260,000 edits takes
-//! 2.1 s in a single transaction.
+//! Updates are applied in transactions of a few hundred, because one large transaction is slow. yrs merges
+//! consecutively typed text only on commit. Until then every keystroke is its own block, and each block split shifts a
+//! long list. A recorded editing trace of 260,000 edits takes 2.1 s in a single transaction.
 //!
-//! A document with subdocuments is still applied in a single transaction: a subdocument that is inserted and deleted in
-//! different transactions leaves a dangling reference when its element is garbage-collected.
+//! A document with subdocuments is still applied in a single transaction. If a subdocument were inserted in one
+//! transaction and deleted in another, garbage collection of its element would leave a dangling reference.
 
 use std::borrow::Cow;
 use std::mem::ManuallyDrop;
@@ -120,8 +120,9 @@ impl Loaded {
         })
     }
 
-    /// Breaks the reference cycles by deleting every element. Garbage collection runs in a separate transaction, so
-    /// that no element is freed while yrs is still notifying the subdocuments.
+    /// Deletes every element, to break the reference cycles between the document and its subdocuments. Garbage
+    /// collection runs in a separate transaction, so that no element is freed while yrs is still notifying the
+    /// subdocuments.
     fn cut_subdocuments(&self) -> Result<(), DocumentError> {
         let clocks = self.clocks()?;
         let ranges = clocks.into_iter().map(|(client, clock)| {
@@ -149,8 +150,8 @@ impl Drop for Loaded {
 
 /// Runs `work` in a transaction and commits it.
 ///
-/// Dropping a yrs transaction commits it. A second panic during unwinding would abort the process, so the transaction
-/// is dropped in a separate `catch`.
+/// Dropping a yrs transaction commits it, and the commit may panic. If that happened while a panic in `work` is
+/// unwinding, the process would abort. The transaction is therefore dropped afterwards, in a separate `catch`.
 pub fn transact<T>(doc: &Document, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
     stack::for_levels(doc.levels, || transact_here(doc, work))
 }
@@ -168,7 +169,7 @@ fn transact_here<T>(doc: &Doc, work: impl FnOnce(&mut TransactionMut<'_>) -> T) 
     Ok(result)
 }
 
-/// The stored base and tail updates of a document, each parsed once by our own parser.
+/// A document's stored snapshot and later updates, each parsed once by this crate's own parser.
 pub struct Pieces<'a> {
     /// The updates, corrected so that yrs can apply them safely.
     bytes: Vec<Cow<'a, [u8]>>,

@@ -1,10 +1,14 @@
 //! Indexes the parent type and nesting depth of every element in a document, and corrects inconsistent updates.
 //!
-//! An update refers to an element's neighbours and parent only by their clocks, and yrs trusts these references. If the
-//! left neighbour is a list item and the right neighbour is a map entry, yrs links the element into the list under that
-//! key. The key's previous value then outlives its type and points to freed memory. yrs also deletes, collects and
-//! prints nested types recursively. Clocks reveal neither problem, so this index tracks each element's position, and an
-//! update with impossible positions is [`amended`] before yrs sees it:
+//! An update refers to an element's neighbours and parent only by their clocks, and yrs trusts these references. A
+//! malicious update can therefore cause two problems:
+//! - It can give an element a list item as its left neighbour and a map entry as its right neighbour. yrs then links
+//!   the element into the list and also stores it under the entry's key. The key's previous value is not freed with its
+//!   parent type, and points to freed memory.
+//! - It can nest types very deeply, and yrs deletes, collects and prints nested types recursively.
+//!
+//! The clocks alone reveal neither problem, so this index tracks each element's position. An update with impossible
+//! positions is [`amended`] before yrs sees it:
 //!
 //! | position claimed by the update | correction |
 //! |---|---|
@@ -58,8 +62,8 @@ enum Depth {
     Cut(Vec<AddedClocks>),
 }
 
-/// Placeholder types, used when only one update of a document is known. Unknown elements are assumed to be in
-/// `ELSEWHERE`, and their children in `INSIDE_ELSEWHERE`.
+/// Placeholder parent types, used when a single update is indexed without the rest of its document. Elements that the
+/// update refers to but does not contain are assumed to be in `ELSEWHERE`, and their children in `INSIDE_ELSEWHERE`.
 const ELSEWHERE: TypeNumber = 0;
 const INSIDE_ELSEWHERE: TypeNumber = 1;
 
@@ -84,7 +88,8 @@ struct Elements {
 struct Run {
     from: u64,
     container: Container,
-    /// If the elements are types, the type number of the first. The others are numbered consecutively.
+    /// If the elements are shared types, the number that this index assigned to the first of them. The others are
+    /// numbered consecutively.
     types: Option<TypeNumber>,
 }
 
@@ -180,7 +185,8 @@ impl Places {
     fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Container, Correction) {
         let goes_on = block.clock < known;
         let place = match block.place {
-            // A block that overlaps known elements continues after them, whatever parent it claims.
+            // If the start of the block is already in the document, its new elements follow the client's last known
+            // element. Ignore the parent that the block claims.
             Place::Root { .. } | Place::Inside { .. } if goes_on => Place::Beside { left: None, right: None },
             place => place,
         };

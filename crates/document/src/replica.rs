@@ -59,14 +59,16 @@ pub struct Replica {
     texts: HashMap<String, TextRef>,
     /// State for the fast edit path. `None` once an update from another client has been applied.
     sole_writer: Option<SoleWriter>,
-    /// False while no text can contain a surrogate pair, so that edits can skip the check for split pairs.
+    /// True if any text may contain a surrogate pair. While it is false, edits skip the check that they do not split a
+    /// pair.
     may_hold_pairs: bool,
     places: Places,
     /// Updates whose dependencies have not arrived yet.
     waiting: Vec<(Bytes, Survey)>,
 }
 
-/// Maximum number of pending updates. Updates normally arrive in order; only those sent during a join can arrive early.
+/// Maximum number of updates that wait for their dependencies. Updates normally arrive in order. Only updates sent
+/// while the client is first opening the document can arrive early.
 const MAX_WAITING: usize = 4_096;
 
 #[derive(Default)]
@@ -189,8 +191,8 @@ impl Replica {
         Ok(())
     }
 
-    /// True if all dependencies of the update are present. Otherwise yrs would buffer the update and later apply it
-    /// unchecked.
+    /// True if all dependencies of the update are present. An update with missing dependencies must not be passed to
+    /// yrs, which would buffer it and later apply it without this crate's checks.
     fn has_dependencies_of(&self, clocks: &UpdateClocks) -> bool {
         clocks.added.iter().all(|added| added.from <= self.places.end(added.client))
             && clocks.required.iter().all(|required| required.clock <= self.places.end(required.client))

@@ -98,7 +98,8 @@ fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> 
 /// Walks the present and the past document in parallel. The nesting limit enforced on loading bounds the recursion.
 struct Restorer<'a, 'b, 'c> {
     txn: &'a mut TransactionMut<'b>,
-    /// Never modified. yrs requires a mutable transaction to report the ids of characters.
+    /// Transaction on the earlier state of the document, which is never modified. It is mutable only because yrs
+    /// requires that to report the ids of characters.
     past: &'a mut TransactionMut<'c>,
     identities: &'a mut Identities,
 }
@@ -192,7 +193,8 @@ impl Restorer<'_, '_, '_> {
 fn is_text(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
     match branch.type_ref() {
         TypeRef::Text | TypeRef::XmlText => true,
-        // For a real array, `diff` returns only the nested types.
+        // Read the type as a text. For an array without characters, `diff` returns only the nested types, so any other
+        // piece means that the type contains text.
         _ => {
             let pieces = TextRef::from(branch).diff(txn, YChange::identity);
             pieces.iter().any(|piece| matches!(piece.insert, Out::Any(_)))
@@ -225,15 +227,15 @@ fn emptied(value: &Out) -> In {
         }
         Out::YXmlFragment(_) => In::XmlFragment(XmlFragmentPrelim::default()),
         Out::YXmlText(_) => In::XmlText(XmlDeltaPrelim::default()),
-        // `load` has already rejected subdocuments.
+        // A subdocument (`YDoc`) cannot occur here, because `load` rejects documents that contain one.
         Out::YMap(_) | Out::UndefinedRef(_) | Out::YDoc(_) => In::Map(MapPrelim::default()),
     }
 }
 
-/// Assigns numbers to the elements of two states for diffing. Matching elements get the same number.
+/// Assigns numbers to the elements of two document states for diffing. Matching elements get the same number.
 ///
-/// A type that exists in both states is matched by id. Any other type is matched by content, so that a type that was
-/// already restored is not restored again.
+/// A shared type that exists in both states is matched by its Yjs id. Any other shared type is matched by content. A
+/// copy that an earlier restore inserted has a new id, and would otherwise be replaced again.
 struct Names {
     in_both: HashSet<BranchID>,
     numbers: HashMap<Name, u32>,
@@ -243,7 +245,8 @@ struct Names {
 enum Name {
     Type(BranchID),
     Like(u8, String),
-    /// A value's JSON, plus its variant, which JSON alone does not distinguish.
+    /// A plain value's `Any` variant and its JSON. The variant is needed because different variants can have the same
+    /// JSON.
     Value(std::mem::Discriminant<Any>, String),
     Nothing,
 }

@@ -42,7 +42,7 @@ fn split_to(update: &Bytes, sizes: Sizes) -> Result<Vec<Bytes>, UpdateError> {
     if update.len() <= sizes.usual {
         match survey_nesting(update, Bounds::UPDATE) {
             Ok(_) => return Ok(vec![update.clone()]),
-            // Splitting reduces the number of clients per update.
+            // An update with too many clients is not an error here: split it into parts with fewer clients each.
             Err(UpdateError::TooManyClients { .. }) => {}
             Err(error) => return Err(error),
         }

@@ -1,8 +1,9 @@
 //! Splits an update with many clients into single-client updates before yrs applies it.
 //!
-//! yrs reads sections in encoded order, defers blocks with missing dependencies, and recurses for each exhausted
-//! section: 10,000 clients that depend on each other overflow a 0.5 MiB stack. Our parser computes a causal order, and
-//! a section can be split between any two blocks, so yrs never has to defer a block.
+//! yrs reads each client's blocks in encoded order, and defers blocks with missing dependencies. It recurses once for
+//! each client that has no blocks left, so 10,000 clients that depend on each other overflow a 0.5 MiB stack. To avoid
+//! this, our parser sorts the blocks into causal order, and the update is cut between blocks to follow that order. yrs
+//! then never has to defer a block.
 
 use conclave_types::{AddedClocks, YjsClient};
 use yrs::Update;
@@ -15,7 +16,7 @@ use crate::load::DocumentError;
 use crate::state_vector::write_number;
 use crate::structure::{self, Block, Bounds, Visitor};
 
-/// Maximum number of clients in an update that yrs gets unsplit. Bounds the recursion depth in yrs.
+/// Maximum number of clients in an update that is passed to yrs without being split. Bounds the recursion depth in yrs.
 const MAX_CLIENTS_AT_ONCE: usize = 64;
 
 /// Decodes an update into one or more yrs updates, which must be applied in order.
@@ -29,7 +30,7 @@ pub fn decode(update: &[u8], survey: &Survey) -> Result<Vec<Update>, DocumentErr
     decoded.map_err(|error| DocumentError::Unreadable(error.to_string()))
 }
 
-/// Returns one update per step, followed by one update with the delete set.
+/// Splits `update` into one update for each clock range in `steps`, followed by one update with the delete set.
 fn cut(update: &[u8], steps: &[AddedClocks]) -> Result<Vec<Vec<u8>>, UpdateError> {
     let mut spans = Spans::default();
     structure::walk(update, Bounds::DOCUMENT, &mut spans)?;

@@ -18,8 +18,11 @@ use cursor::Cursor;
 /// Maximum clock of a client. Yjs allows 2^53, but yrs stores 32 bits and compares only 31.
 pub const MAX_CLOCK: u64 = i32::MAX as u64;
 
-/// Minimum encoded sizes, used to check declared counts against the input length: of a section (block count, client,
-/// clock, one block), of a block, of a client's entry in the delete set, and of one deleted range.
+/// Minimum encoded sizes, used to check declared counts against the input length. In order, they are the sizes of:
+/// - one client's section (block count, client, clock, one block);
+/// - a block;
+/// - a client's entry in the delete set;
+/// - one deleted range.
 const MIN_SECTION_BYTES: u64 = 5;
 const MIN_BLOCK_BYTES: u64 = 2;
 const MIN_DELETED_BYTES: u64 = 4;
@@ -34,8 +37,9 @@ pub struct Bounds {
     elements: usize,
 }
 
-/// Maximum number of blocks and deleted ranges in a message that is larger than one update. Tracking each takes ten
-/// times its encoded size. Real offline edits have far fewer: a recorded trace of 260,000 edits has 12,000.
+/// Maximum number of blocks and deleted ranges in a client message that must be split into several updates. Splitting
+/// needs ten times as much memory for each of them as its encoded size. Real offline edits have far fewer: a recorded
+/// trace of 260,000 edits has 12,000.
 const MAX_MESSAGE_ELEMENTS: usize = 1 << 20;
 
 impl Bounds {
@@ -44,8 +48,8 @@ impl Bounds {
     /// Limits for a client message that will be split into updates.
     pub const MESSAGE: Self =
         Self { bytes: MAX_DOCUMENT_BYTES as usize, clients: usize::MAX, elements: MAX_MESSAGE_ELEMENTS };
-    /// No limits, for the stored base and updates of a document. Admission limits a document's growth, and stored data
-    /// must always be readable.
+    /// No limits. Used for a document's stored snapshot and updates, which must always be readable. The document's
+    /// growth is limited earlier, when new updates are checked.
     pub const DOCUMENT: Self = Self { bytes: usize::MAX, clients: usize::MAX, elements: usize::MAX };
 
     pub fn allow_clients(self, clients: usize) -> Result<(), UpdateError> {

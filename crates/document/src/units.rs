@@ -11,8 +11,8 @@ const EMBEDDED: u16 = 0xfffc;
 pub struct Units(Vec<u16>);
 
 impl Units {
-    /// Returns the text's code units, or `None` if their count differs from the length in yrs, as with an embedded
-    /// string.
+    /// Returns the text's UTF-16 code units, or `None` if their count differs from the length that yrs reports. That
+    /// happens, for example, if a string was inserted as an embed.
     pub fn of(text: &TextRef, txn: &impl ReadTxn) -> Option<Units> {
         let length = text.len(txn) as usize;
         let mut units = Vec::with_capacity(length);

@@ -66,7 +66,8 @@ pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
 
 fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let text = TextRef::from(branch);
-    // For a real array, `diff` returns only nested types and embeds.
+    // Read the type as a text to find out what it contains. For an array without characters, `diff` returns only nested
+    // types and embeds.
     let pieces = text.diff(txn, YChange::identity);
     if pieces.iter().any(|piece| is_text(&piece.insert)) {
         Value::String(text.get_string(txn))
@@ -102,8 +103,8 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// Renders a nested array. An array that contains text, which no editor writes, is rendered as a string, because yrs
-/// loops forever when it iterates over a surrogate pair.
+/// Renders a nested array. An array that contains text is rendered as a string instead; no editor writes such an array.
+/// It cannot be iterated as an array, because yrs loops forever if the text has a surrogate pair.
 fn nested_array(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }

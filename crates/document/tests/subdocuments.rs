@@ -29,7 +29,7 @@ fn a_document_that_holds_a_subdocument_is_freed() {
         compact(None, tail, &clocks).expect("compacts");
         Replica::new(YjsClient(1)).apply(&update).expect("applies");
     }
-    // Each of 200 documents has at least 1 MiB of text.
+    // The loop loaded 200 documents with at least 1 MiB of text each, so a leak would add far more than 40 MiB.
     assert!(resident() < before + (40 << 20), "{before} bytes became {}", resident());
 }
 

@@ -1,4 +1,4 @@
-//! Authenticates callers. The gateway verifies the token and forwards signed claims to hosts instead.
+//! Authenticates callers. The gateway verifies a caller's token, and sends hosts signed claims in place of the token.
 
 use std::pin::Pin;
 use std::sync::Arc;

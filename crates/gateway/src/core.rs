@@ -19,8 +19,8 @@ use crate::pool::Pool;
 use crate::retained::RetainedBudget;
 use crate::routing::Router;
 
-/// The gateway-wide retry budget: a minimum rate plus a share of recent traffic, so that retries cannot keep an
-/// overloaded cluster down.
+/// Settings of the gateway-wide retry budget, which allows a minimum rate of retries plus a share of the recent calls.
+/// The limit prevents retries from keeping an overloaded cluster down.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
 const RETRIES_PER_SECOND: u32 = 10;
 const RETRIED_SHARE: f32 = 0.2;

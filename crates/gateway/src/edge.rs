@@ -54,7 +54,7 @@ pub struct Edge {
     core: Arc<Core>,
     authority: Arc<Authority>,
     guarded: Calls,
-    /// The `guarded` service, wrapped for gRPC-Web.
+    /// The same service as `guarded` (calls with load shedding and authentication), wrapped for gRPC-Web.
     web: Calls,
     beside: Routes,
 }
@@ -71,8 +71,8 @@ impl Edge {
             // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
             // instead of queueing until its caller times out.
             .load_shed()
-            // The concurrency limit also covers token verification. A session or server stream holds its permit only
-            // until its own task starts; each kind has a separate limit.
+            // The concurrency limit also covers token verification. A session or server stream counts towards this
+            // limit only until its own task starts. Open sessions and open server streams each have a separate limit.
             .concurrency_limit(max_calls)
             // Authentication comes directly before the handler, which therefore never sees an unverified caller.
             .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
@@ -181,7 +181,8 @@ fn for_browsers(
     let cors = CorsLayer::new()
         .allow_origin(Any)
         .allow_methods([http::Method::POST])
-        // The CORS wildcard `*` does not cover the `authorization` header.
+        // Allow exactly the headers that the browser asks for, because the CORS wildcard `*` does not cover the
+        // `authorization` header.
         .allow_headers(AllowHeaders::mirror_request())
         .expose_headers(Any)
         .max_age(PREFLIGHT_MAX_AGE);

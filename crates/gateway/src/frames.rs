@@ -22,7 +22,7 @@ pub enum FrameError {
     Truncated,
 }
 
-/// Turns the arbitrarily split chunks of a body into runs of complete messages.
+/// Turns the arbitrarily split chunks of a body into batches ([`Run`]) of complete messages.
 #[derive(Debug)]
 pub struct Deframer {
     /// The buffered start of an incomplete message.
@@ -80,7 +80,7 @@ impl Deframer {
     }
 }
 
-/// Whole messages with their prefixes, back to back.
+/// A batch of complete gRPC messages, each with its prefix, stored one after the other in one buffer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Run(Bytes);
 
@@ -114,19 +114,19 @@ impl Run {
         Run(kept.into_iter().map(|message| &self.0[message]).collect::<Vec<_>>().concat().into())
     }
 
-    /// Splits the run into its first message and the remaining messages.
+    /// Splits this batch into its first message and the remaining messages.
     pub fn split_first(mut self) -> (Run, Run) {
         let end = self.messages().next().map_or(0, |message| message.end);
         let first = self.0.split_to(end);
         (Run(first), self)
     }
 
-    /// Returns the payload of the run's only message, or an empty slice if the run is empty.
+    /// Returns the payload of the only message in this batch, or an empty slice if the batch is empty.
     pub fn single(&self) -> &[u8] {
         self.messages().next().map(|message| self.payload(message)).unwrap_or_default()
     }
 
-    /// Copies the run into a new buffer.
+    /// Copies all messages, with their prefixes, into a new buffer.
     pub fn copied(&self) -> Bytes {
         Bytes::copy_from_slice(&self.0)
     }
@@ -142,7 +142,7 @@ impl Run {
     }
 }
 
-/// Iterator over the messages of a run. The deframer has already validated their lengths.
+/// Iterator over the messages in a [`Run`]. The deframer has already validated their lengths.
 #[derive(Debug)]
 pub struct Messages<'a> {
     bytes: &'a [u8],

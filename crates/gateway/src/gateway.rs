@@ -59,7 +59,8 @@ impl Gateway {
         let Gateway { core, authority, table, leaders } = self;
         let (health, beside) = beside(&core.options).await;
         let edge = Edge::new(core.clone(), authority, beside);
-        // Jitter, because many clients may have connected at the same time.
+        // Randomize each connection's maximum age, so that clients that connected at the same time do not all reconnect
+        // at the same time.
         let max_age = || {
             let most = core.options.max_connection_age.as_millis() as u64;
             core.jitter.duration_ms(most - most / 10..most)
@@ -122,7 +123,8 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
             core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
-        // Reapply all hints, because the new map may include a host that an earlier hint named.
+        // Apply all leader hints again. A hint is skipped if its host is not in the shard map, and the new map may now
+        // include that host.
         for hint in hints.iter() {
             if let Some(host) = core.router.host_named(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });

@@ -1,7 +1,8 @@
 //! Decompresses requests that a client sends with gzip. Hosts never see compressed messages.
 //!
-//! tonic's own decoder is not used: it reports a cancelled request as one that has ended. The participant of a session
-//! would then leave at once instead of keeping its lease.
+//! tonic's own decoder is not used, because it reports a cancelled request as one that ended normally. A cancelled
+//! session would then look cleanly closed, and its participant would leave the room at once instead of staying until
+//! its lease expires.
 
 use std::io::Read;
 use std::pin::Pin;
@@ -26,13 +27,14 @@ const COMPRESSED: u8 = 1;
 /// Number of messages in a method's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Messages {
-    /// The message stays compressed until the client has ended its request. Otherwise a client that does not end it could
-    /// hold 4 MiB of the gateway's memory with each few kilobytes that it sends.
+    /// The request has one message, which stays compressed until the client has ended the request. Otherwise a client
+    /// could send a few kilobytes that expand to 4 MiB, and hold that memory by never ending the request.
     One,
     Many,
 }
 
-/// Returns the body with all messages uncompressed. gRPC clients leave small messages uncompressed, so both kinds are mixed.
+/// Returns the body with all messages uncompressed. A body may mix compressed and uncompressed messages, because gRPC
+/// clients do not compress small ones.
 pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
     match headers.get(GRPC_ENCODING) {
         Some(encoding) if encoding == "gzip" => {
@@ -54,7 +56,8 @@ struct InflatedBody {
 impl InflatedBody {
     /// Returns true if the received messages may be decompressed now.
     fn is_due(&self) -> bool {
-        // Do not buffer more than one message's limit. Pass the data on, so that the deframer rejects it.
+        // Stop buffering once the data exceeds the size limit of one message. Pass it on, so that the `Deframer` that
+        // reads this body rejects it.
         let is_too_long = self.received.len() > PREFIX_BYTES + MAX_UNARY_BYTES;
         self.messages == Messages::Many || self.body.is_end_stream() || is_too_long
     }
@@ -83,7 +86,8 @@ impl http_body::Body for InflatedBody {
     }
 }
 
-/// Placeholder for an incomplete message, which the deframer reports as truncated.
+/// Byte that is passed on in place of an incomplete last message. It is too short for a gRPC prefix, so the `Deframer`
+/// that reads this body reports a truncated message.
 const INCOMPLETE: [u8; 1] = [0];
 
 /// Takes the next message of a body that has ended.
@@ -96,8 +100,8 @@ fn last_message(received: &mut BytesMut) -> Bytes {
 
 /// Takes and decompresses the next message, if it has been received completely.
 ///
-/// The deframer reports the errors: for an oversized message it gets only the prefix, and a message that is not valid
-/// gzip keeps its compression flag.
+/// Errors are left to the `Deframer` that reads this body. For an oversized message, only the length prefix is passed
+/// on. A message that is not valid gzip is passed on with its compression flag still set.
 fn next_message(received: &mut BytesMut) -> Option<Bytes> {
     let length = u32::from_be_bytes(received.get(1..PREFIX_BYTES)?.try_into().ok()?);
     if length as usize > MAX_UNARY_BYTES {

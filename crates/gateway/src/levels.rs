@@ -1,7 +1,8 @@
-//! Refuses methods that need a higher feature level than the cluster has.
+//! Refuses methods that need a higher feature level than the cluster has, that is, methods that some host does not
+//! support yet.
 //!
-//! New hosts refuse them too. An old host cannot: it answers an unknown call without a reason, and ends a session at an
-//! unknown frame.
+//! Upgraded hosts refuse these methods too, but an old host cannot do so cleanly. It fails an unknown call without a
+//! Conclave error reason, and ends a session when it receives an unknown frame.
 
 use conclave_cluster::{ClusterTable, LeaderHints, NodeState};
 use conclave_proto::methods::Method;
@@ -29,7 +30,7 @@ impl Levels {
         });
     }
 
-    /// True if [`Self::check`] may refuse a method.
+    /// True while the cluster is below the latest feature level. Only then can [`Self::check`] refuse a method.
     pub fn is_upgrading(&self) -> bool {
         self.0.read().is_some()
     }

@@ -14,8 +14,8 @@ use tonic::Status;
 use crate::frames::{Run, framed};
 use crate::unary::{Call, malformed};
 
-/// Maximum number of shards queried for one page. Otherwise one call could query every shard of a nearly empty cluster.
-/// At the limit, the caller gets a short page and a next page token.
+/// Maximum number of shards queried for one page. Without it, one call could query every shard of a nearly empty
+/// cluster to fill its page. At the limit, the caller gets a short page and a next page token.
 const SHARDS_PER_PAGE: usize = 128;
 
 /// Returns one page of rooms.

@@ -16,8 +16,9 @@ pub struct GatewayOptions {
     /// Maximum number of open server streams. Further streams fail with OVERLOADED. Default 50,000.
     pub max_streams: usize,
     /// Age at which a connection gets GOAWAY, minus up to 10% jitter. Open calls and streams continue. A Kubernetes
-    /// Service balances only connections, so without this limit a new gateway would get only new clients. Applies only
-    /// to clients that use an official gRPC library; others would report an error. Default 10 min.
+    /// Service picks a gateway only when a client connects, so existing clients must reconnect to reach a newly added
+    /// gateway. Applies only to clients that use an official gRPC library; others would report an error. Default 10
+    /// min.
     pub max_connection_age: Duration,
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes, AWS's
     /// load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.

@@ -1,4 +1,5 @@
-//! Defines the result that a call returns when it releases its concurrency permit.
+//! Defines the result of a call's handler. Once the handler has returned it, the call no longer counts towards the
+//! concurrency limit.
 
 use http::Response;
 use tokio::sync::oneshot;
@@ -15,8 +16,8 @@ pub enum Reply {
 
 /// A server stream whose response headers are held back until a host has accepted it.
 ///
-/// A gRPC client retries a call by itself only as long as it has received no headers. So a stream that fails at once is
-/// refused without any.
+/// A gRPC client retries a call automatically only if it has not received response headers. To keep that retry
+/// possible, a stream that fails at once gets only an error status and no headers.
 pub struct PendingStream {
     /// Receives the error status if the stream is rejected. Closed without a value when a host accepts the stream.
     pub refused: oneshot::Receiver<Status>,
@@ -30,7 +31,7 @@ impl From<Response<Body>> for Reply {
 }
 
 impl Reply {
-    /// Waits until the headers can be sent.
+    /// Returns the HTTP response. For a server stream, first waits until the stream is accepted or rejected.
     pub async fn response(self) -> Response<Body> {
         match self {
             Reply::Ready(response) => response,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Long-lived requests may use only the budget divided by this number, so that there is always room for short-lived
-/// frames.
+/// Requests that are retained for the lifetime of a stream, such as subscriptions, may use only the budget divided by
+/// this number. The rest stays available for frames that are retained only until their reply.
 const LONG_LIVED_DIVISOR: usize = 2;
 
 /// A byte budget shared by sessions and server streams. Each user must release the bytes that it reserved.
@@ -25,7 +25,8 @@ impl RetainedBudget {
         self.used_bytes() < self.limit
     }
 
-    /// Reserves bytes for a short-lived frame. Never fails: a session stops reading when the budget is exhausted.
+    /// Reserves bytes for a frame that is retained only until its reply. Succeeds even above the limit, which is
+    /// enforced elsewhere: a session stops reading from its client when the budget is exhausted.
     pub fn take(&self, bytes: usize) {
         self.used.fetch_add(bytes, Ordering::Relaxed);
     }

@@ -17,9 +17,9 @@ use crate::routing::{LeaderHint, ShardHost};
 
 /// Maximum number of leader redirects to follow without waiting. More redirects suggest stale information.
 const MAX_HOPS: u32 = 3;
-/// Delay between attempts to find a leader. A planned transfer takes milliseconds, an election a second or two. The
-/// delay adds to the latency of calls during a transfer: a maximum of 100 ms raised the longest pause of a drain from
-/// 99 to 132 ms.
+/// Delay between attempts to find a leader. A planned leadership transfer takes milliseconds, an election a second or
+/// two. The delay is short because it adds to the latency of calls during a transfer. With a maximum of 100 ms, the
+/// longest pause while draining a host rose from 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
 /// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
 const BUDGET_EXHAUSTED_WAIT_MS: std::ops::Range<u64> = 250..500;
@@ -29,8 +29,9 @@ const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 /// Time that a stream searches for a leader before it reports an error to the client. An election takes a second or
 /// two.
 pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. It is long because an
-/// abandoned attachment that commits late supersedes the next attempt with the same token.
+/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. It is long
+/// because giving up early is harmful for a session. The abandoned attempt may still commit later, and then replaces
+/// the stream that the next attempt opened with the same resume token.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
@@ -54,7 +55,8 @@ impl Failed {
         }
     }
 
-    /// Creates the not-leader failure that an unresponsive former leader would have returned.
+    /// Creates a not-leader failure that names the new `leader`. Used when the former leader is unresponsive and cannot
+    /// return that error itself.
     pub fn deposed(leader: &ShardHost, term: u64) -> Self {
         Failed::ended(Some(ApiError::not_leader(Some(&leader.address), term).into()))
     }
@@ -172,7 +174,8 @@ impl<'a> RetryLoop<'a> {
                 }
             }
             Next::WaitForLeader => {
-                // This host may have just started and not know the leader, so try the leader that the router knows.
+                // The host that reported no leader may have just started and not know the leader yet. If the router
+                // knows a leader, try that one without waiting.
                 if let Some(leader) = self.serving_elsewhere() {
                     self.asked = Some(leader);
                     return self.on_time(final_verdict);
@@ -184,7 +187,8 @@ impl<'a> RetryLoop<'a> {
             Next::AwaitTable => {
                 let known = self.core.router.map().map(|map| map.revision);
                 let pause = self.leader_wait();
-                // On timeout, retry anyway. The next rejection waits for the new shard map again.
+                // If no newer shard map arrives in time, retry anyway. If that attempt is rejected too, the loop waits
+                // here again.
                 let _ = tokio::time::timeout(pause, self.core.router.newer_map(known)).await;
                 self.asked = None;
             }
@@ -213,8 +217,8 @@ impl<'a> RetryLoop<'a> {
         if self.remaining().is_zero() { ControlFlow::Break(final_verdict()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Returns the router's serving leader if it is not the host just tried. Limited to `MAX_HOPS` times, because the
-    /// router may be stale.
+    /// Returns the leader that the router knows to be serving, unless it is the host that was just tried. Returns a
+    /// leader at most `MAX_HOPS` times in a row, because the router's information may be stale.
     fn serving_elsewhere(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
@@ -239,8 +243,9 @@ impl<'a> RetryLoop<'a> {
         };
     }
 
-    /// Returns the delay before the next attempt to find a leader. An exhausted retry budget only lengthens the delay,
-    /// because failing would turn one election into errors for all clients.
+    /// Returns the delay before the next attempt to find a leader. If the retry budget is exhausted, the delay is
+    /// longer, but the call does not fail. Otherwise a single election could exhaust the budget and cause errors for
+    /// all clients.
     fn leader_wait(&self) -> Duration {
         let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { BUDGET_EXHAUSTED_WAIT_MS };
         self.core.jitter.duration_ms(range)
@@ -327,7 +332,7 @@ mod tests {
     async fn call_redirected_too_early_wakes_when_the_leader_starts_serving() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
-        // Exhaust the retry budget, so that any wait would be long.
+        // Exhaust the retry budget, so that the retry loop uses its long delay between attempts.
         while core.retries.withdraw() {}
         let mut retry_loop = RetryLoop::after(&core, SHARD, STREAM_RETRY_TIMEOUT, host(1));
         assert!(retry_loop.failed(refused(Some(&host(3))), Repeat::Idempotent).await.is_continue());

@@ -158,8 +158,8 @@ impl Router {
         }
     }
 
-    /// Waits until a host other than `node` leads the shard in a newer term. A hung leader cannot report that it was
-    /// deposed, so its successor's hint is used instead.
+    /// Waits until a host other than `node` leads the shard in a newer term. A hung leader cannot report that it lost
+    /// the leadership, so the gateway relies on the leader hint that names its successor.
     pub async fn led_elsewhere(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
         let known_term = self.known(shard).map_or(0, |known| known.hint.term);

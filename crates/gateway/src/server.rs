@@ -27,7 +27,8 @@ use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 const MAX_STREAMS: u32 = 4_096;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Length of the HTTP/2 connection preface. A shorter HTTP/1 request is answered long before the timeout.
+/// Length of the HTTP/2 connection preface. A connection that has sent fewer bytes within `HEADER_TIMEOUT` is closed.
+/// This does not harm an HTTP/1 request of fewer bytes, which is answered long before then.
 const PREFACE_BYTES: usize = 24;
 /// Pause after a failed `accept`. Errors such as "too many open files" persist, so retrying at once would waste CPU.
 const NOT_ACCEPTED_PAUSE: Duration = Duration::from_millis(10);
@@ -103,15 +104,15 @@ where
     connections.wait().await;
 }
 
-/// Returns true if the client uses a library of the gRPC project. These open another connection after GOAWAY and retry
-/// what was not sent. hyper, and so tonic, fails the next request instead.
+/// Returns true if the client uses an official gRPC library. After GOAWAY, these libraries open a new connection and
+/// retry the requests that were not sent. hyper, on which tonic is built, fails the next request instead.
 fn is_from_grpc_library(headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
     agent.split(' ').any(|word| word.starts_with("grpc-"))
 }
 
-/// Returns once the connection is old enough and its client is known to handle GOAWAY. On a proxy's connection that may
-/// become known later.
+/// Returns once the connection is older than `max_age` and its client is known to handle GOAWAY. The check is repeated,
+/// because a proxy's connection carries calls of many clients, and a call from such a client may come later.
 async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     loop {
         tokio::time::sleep(max_age).await;
@@ -121,7 +122,8 @@ async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     }
 }
 
-/// Completes only if the connection has not sent its first bytes in time. hyper itself would wait for them forever.
+/// Completes if the client has not sent its first bytes within `HEADER_TIMEOUT`, and otherwise never. hyper has no
+/// timeout of its own for these bytes.
 async fn silence(heard: &AtomicUsize) {
     tokio::time::sleep(HEADER_TIMEOUT).await;
     if heard.load(Ordering::Relaxed) >= PREFACE_BYTES {
@@ -177,7 +179,7 @@ mod tests {
         let serving = serving(near);
         let began = Instant::now();
         far.write_all(said.as_bytes()).await.unwrap();
-        // The timeout stands in for "never closed".
+        // If the server never closes the connection, this timeout ends the wait.
         let _ = tokio::time::timeout(2 * ANSWERED_AFTER, far.read_to_end(&mut Vec::new())).await;
         serving.abort();
         began.elapsed()
@@ -192,7 +194,7 @@ mod tests {
         let connection = tokio::spawn(connection);
         let call = Request::post("http://gateway/").header(USER_AGENT, agent).body(Body::empty()).unwrap();
         assert_eq!(calls.send_request(call).await.unwrap().status(), StatusCode::OK);
-        // The timeout stands in for "never closed".
+        // If the server never closes the connection, this timeout ends the wait.
         let _ = timeout(2 * ANSWERED_AFTER, connection).await;
         serving.abort();
         began.elapsed()

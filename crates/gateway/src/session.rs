@@ -14,9 +14,10 @@
 //! finds the leader and sends Hello, and [`relay`] forwards frames in both directions. While attaching, the gateway
 //! does not read from the client, which sees a pause. Frames are forwarded as raw bytes, in batches.
 //!
-//! Frames are resent unchanged, so a waiting receive restarts its timeout after a failover, and its reply may be late
-//! by the time already waited. Only the client sets `acknowledged`; the gateway never does. A bare acknowledgement or a
-//! ping that was in flight during a failover is not resent, because the next frame supersedes it.
+//! After a failover, frames are resent unchanged, including their timeouts. A receive request that was waiting for
+//! items therefore starts its timeout again, and its reply may be late by the time already waited. Only the client sets
+//! `acknowledged`; the gateway never does. A bare acknowledgement or a ping that was in flight during a failover is not
+//! resent, because the next frame supersedes it.
 
 mod active_requests;
 mod attach;
@@ -61,7 +62,8 @@ pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
 /// Opens the client's stream and serves it in a task of its own, owned by the gateway.
 ///
-/// The response headers are sent at once, unlike those of server streams: some clients send Hello only after them.
+/// The response headers are sent at once, because some clients wait for them before they send Hello. Server streams, in
+/// contrast, hold their headers back.
 pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body) -> http::Response<Body> {
     if core.sessions.len() >= core.options.max_sessions {
         return wire::refused(&ApiError::overloaded(Duration::from_secs(1)).into());
@@ -129,7 +131,7 @@ struct Session {
     room: String,
     /// The resume token from the latest `Welcome`, if any.
     resume_token: Option<Bytes>,
-    /// True after a failover, when a host may answer a frame for the second time.
+    /// True after a failover. Frames have then been resent, so a host may answer a frame for the second time.
     repeated: bool,
     ledger: Ledger,
     active_requests: ActiveRequests,
@@ -138,7 +140,7 @@ struct Session {
 }
 
 impl Session {
-    /// Returns the `Hello` for the next attachment, with its gRPC prefix.
+    /// Returns the `Hello` frame that opens the session's next stream to a host, with its gRPC prefix.
     fn hello(&self) -> Bytes {
         match &self.resume_token {
             None => self.hello.clone(),
@@ -253,7 +255,8 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
 }
 
 fn final_status(mut status: Status, token: Option<Bytes>) -> Part {
-    // The client can also resume after UNAUTHENTICATED, with a new participant token.
+    // Attach the resume token to errors after which the client can resume the session. This includes UNAUTHENTICATED,
+    // after which the client can resume with a new participant token.
     if let (Code::Unavailable | Code::Unauthenticated, Some(token)) = (status.code(), token) {
         status.metadata_mut().insert_bin(RESUME_TOKEN_TRAILER, MetadataValue::from_bytes(&token));
     }

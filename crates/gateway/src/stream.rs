@@ -48,7 +48,8 @@ use crate::wire::{self, Onward, Part, Read};
 
 /// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
-/// Hosts of version 0.1.0 answer UNIMPLEMENTED. They treat a crash like any other end of a stream.
+/// Path of the internal method that tells a host that a consumer's client has disconnected. Hosts of version 0.1.0
+/// answer UNIMPLEMENTED, and treat a crashed client like any other end of a stream.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 
@@ -87,7 +88,7 @@ async fn serve(
     if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {
         asked.report_disconnect(&caller).await;
     }
-    // Both fail only when the client has gone.
+    // Ignore the result: sending the final status fails only if the client has disconnected.
     let _ = match refuse {
         Some(refuse) => refuse.send(final_status).is_ok(),
         None => to_client.send(Part::Trailers(wire::trailers(&final_status))).await.is_ok(),
@@ -123,8 +124,8 @@ async fn drive<'a>(
             Stopped::Ended(status) => return status,
             Stopped::Lost(lost) => {
                 tracing::debug!(path = method.path, failure = ?lost.failure, "stream lost its host");
-                // Reset the retry timeout only after progress, so that a host which accepts streams and drops them at
-                // once cannot cause endless retries.
+                // Restart the retry timeout only if the host delivered elements. Otherwise a host that accepts streams
+                // and drops them at once could cause endless retries.
                 if taken == Taken::Elements {
                     retry_loop = RetryLoop::after(core, asked.shard, STREAM_RETRY_TIMEOUT, host);
                 }
@@ -258,8 +259,8 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Encodes an element without events that repeats the client's cursor. All streaming methods use the same field
-    /// numbers for it.
+    /// Encodes a response without events that repeats the last revision that the client has. One message type works for
+    /// all streaming methods, because their responses use the same field numbers.
     fn empty_batch(&self) -> Bytes {
         let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
         framed(&FollowMessagesResponse { revision: self.cursor(), body })
@@ -270,7 +271,8 @@ impl<'a> StreamCall<'a> {
     fn cursor(&self) -> u64 {
         match self.method.resume {
             Resume::AfterRevision | Resume::AfterRevisionWithoutCreate if self.revision == 0 => {
-                // `after_revision` has the same field number as an element's `revision`.
+                // `peek_revision` also works on the request, because its `after_revision` has the same field number as
+                // a response's `revision`.
                 peek_revision(&self.request.message).unwrap_or_default()
             }
             _ => self.revision,

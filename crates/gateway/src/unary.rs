@@ -85,7 +85,7 @@ impl<'a> Call<'a> {
         answer.map_err(|status| disable_unsafe_retry(status, repeat))
     }
 
-    /// Forwards a read to a shard's leader, retrying according to the retry table.
+    /// Forwards a read to a shard's leader, and retries it according to the rules in [`crate::retry`].
     pub async fn to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
         self.forward_with_retries(shard, request, Repeat::Idempotent, false).await
     }
@@ -268,7 +268,7 @@ fn message_of(request: &Run) -> Result<&[u8], Status> {
 
 /// True if the string field `field` of the request is non-empty. False for a malformed message, which the host rejects.
 fn has_request_id(message: &[u8], field: u32) -> bool {
-    // The value includes its length prefix, so an empty string takes one byte.
+    // The encoded value includes its one-byte length prefix, so a non-empty string is longer than one byte.
     last(message, field).is_some_and(|(kind, value)| kind == WireType::LengthDelimited && value.len() > 1)
 }
 

@@ -25,7 +25,8 @@ const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
 /// Request headers that are forwarded to the host: only the trace context.
 const FORWARDED_HEADERS: [HeaderName; 2] = [HeaderName::from_static("traceparent"), TRACESTATE];
 
-/// Delay in milliseconds that gRPC's own retry obeys; -1 disables it. gRPC reads neither our reasons nor `RetryInfo`.
+/// Header with the delay in milliseconds before gRPC's automatic retry; -1 disables the retry. It is needed because
+/// gRPC libraries read neither Conclave's error reasons nor `RetryInfo`.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
 /// Builds a trailers-only response from a status.

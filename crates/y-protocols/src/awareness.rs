@@ -22,8 +22,8 @@ const GONE: &str = "null";
 
 /// Maximum encoded size of an entry's client id, clock and state length. Also bounds the size of the entry count.
 const MAX_BYTES_AROUND: usize = 24;
-/// Maximum total size of other clients' states kept for awareness queries. Standard editors never query, and each
-/// editor has its own copy.
+/// Maximum total size of other clients' states that are kept to answer awareness queries. The limit is low because
+/// standard editors never send such queries, and the states are stored separately for each editor.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
 /// One client's awareness state as JSON, or `null` if the client has left. A higher clock means a newer state.
@@ -77,20 +77,20 @@ fn encode_all(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
     encode(clients.iter().map(|(client, (clock, state))| (*client, *clock, state.as_str())))
 }
 
-/// The awareness states of other clients, tracked by the source that published them.
+/// The awareness states of other clients, and the session (`source`) that published each of them.
 #[derive(Debug, Default)]
 pub struct RemoteStates {
     /// Clock and state of each client. The state is empty if keeping it would exceed `MAX_KEPT_BYTES`.
     clients: BTreeMap<u64, (u64, String)>,
     /// Total size of the stored states.
     kept_bytes: usize,
-    /// The clients in each source's latest update.
+    /// For each publishing session, the Yjs clients in its latest awareness update.
     sources: BTreeMap<u64, Vec<u64>>,
 }
 
 impl RemoteStates {
-    /// Applies a source's newest awareness payload, which is empty if the source has left. Returns the update for the
-    /// editor, if any.
+    /// Applies the newest awareness payload of the session `source`. An empty payload means that the session has left.
+    /// Returns the update for the editor, if any.
     pub fn hear(&mut self, source: u64, payload: &[u8]) -> Option<Vec<u8>> {
         // Ignore a payload that is not in the y-protocols format. It comes from another kind of client, and editors
         // cannot display it.
@@ -102,14 +102,16 @@ impl RemoteStates {
         };
         let mut news = BTreeMap::new();
         for client in before.unwrap_or_default().into_iter().filter(|client| !shows.contains(client)) {
-            // Another source may now publish the same client, if its editor reconnected before the old socket closed.
+            // Keep the client if another session publishes it too. That happens if its editor reconnected before the
+            // old socket closed.
             if self.sources.values().any(|shown| shown.contains(&client)) {
                 continue;
             }
             let known = self.clients.remove(&client);
             self.kept_bytes -= known.as_ref().map_or(0, |(_, state)| state.len());
             if let Some((clock, _)) = known.filter(|(_, state)| state != GONE) {
-                // If the clock is already at its maximum, the removal is still accepted at an equal clock.
+                // Announce the removal with the next clock. At the maximum, the clock stays the same, which works
+                // because editors also accept a removal at an equal clock.
                 news.insert(client, ((clock + 1).min(MAX_NUMBER), GONE.to_owned()));
             }
         }
@@ -154,8 +156,8 @@ enum Reduction {
     Never,
     /// The reduced state, not yet sent to the editor.
     Untold(Vec<u8>),
-    /// The editor was notified once. Repeating it could loop forever with an application that republishes the full
-    /// state.
+    /// The reduced state was sent to the editor, and is not sent again. An application may respond by republishing the
+    /// full state, so repeating it could loop forever.
     Told,
 }
 
@@ -185,8 +187,8 @@ impl LocalStates {
         Ok(changed)
     }
 
-    /// Returns the reduced state for the editor, at most once. Its clock is newer, so the editor adopts it until the
-    /// application sets a new state.
+    /// Returns the awareness update that replaces the editor's oversized state with the reduced one, at most once. The
+    /// update has a newer clock, so the editor uses it until the application sets a new state.
     pub fn take_reduced(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
@@ -202,7 +204,8 @@ impl LocalStates {
         if total <= MAX_AWARENESS_BYTES {
             return;
         }
-        // With the maximum of 1,024 clients, each gets 39 bytes.
+        // Divide the size limit evenly among the clients. Even with the maximum of 1,024 clients, each state gets 39
+        // bytes.
         let share = (MAX_AWARENESS_BYTES - MAX_BYTES_AROUND) / self.clients.len() - MAX_BYTES_AROUND;
         let mut reduced = Vec::new();
         for (client, (clock, state)) in &mut self.clients {
@@ -282,7 +285,7 @@ mod tests {
         assert_eq!(told(heard.hear(2, &[])), [(7, 3, "null".to_owned())]);
     }
 
-    /// An editor drops its connection if it reads a number above `MAX_NUMBER`.
+    /// The clock must stop at `MAX_NUMBER`, because an editor drops its connection if it reads a larger number.
     #[test]
     fn awareness_clock_is_not_incremented_beyond_its_maximum() {
         let mut heard = RemoteStates::default();

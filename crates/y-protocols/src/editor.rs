@@ -55,18 +55,21 @@ use news::OutgoingUpdates;
 use pushes::{Origin, Pushes};
 use refusal::Refusal;
 
-/// Subscription numbers within the session.
+/// Numbers of the session's two subscriptions: to the document, and to the room messages that carry Hocuspocus
+/// stateless messages.
 const DOCUMENT: u64 = 1;
 const STATELESS: u64 = 2;
 
-/// Type of the ephemeral message that carries a stateless message, and the header that names the document.
+/// A Hocuspocus stateless (application-defined) message travels as an ephemeral room message. These constants are the
+/// type of that room message and the name of its header that identifies the document.
 const STATELESS_TYPE: &str = "hocuspocus.stateless";
 const STATELESS_DOCUMENT: &str = "document";
 
-/// Maximum size of a merged update. At this size it cannot exceed the limit on clients per update.
+/// Maximum size of a merged update. Each client takes at least two bytes, so an update of this size cannot exceed the
+/// limit on clients per update.
 const MAX_GATHERED_BYTES: usize = 2 * MAX_UPDATE_CLIENTS;
-/// Maximum number of sync requests that do not yield the missing updates. Normally one is needed, or two after a
-/// rejection.
+/// Maximum number of times in a row that the editor is sent sync step 1 without supplying the missing updates. Normally
+/// one request is enough, or two after a rejected update.
 const MAX_SYNC_REQUESTS: u32 = 8;
 
 /// The document to open, and the editor's protocol and permissions.
@@ -120,7 +123,8 @@ pub struct Editor {
     sequence: u64,
     asked: HashMap<u64, Asked>,
     pushes: Pushes,
-    /// `Some` while waiting for the editor's step 2. Holds the number of editor messages that this step 2 will cover.
+    /// `Some` while waiting for the editor's sync step 2. Holds the number of editor messages that will be confirmed as
+    /// saved once that step 2 is stored.
     awaited: Option<u64>,
     times_asked: u32,
     /// Set after the room rejected an update with a non-retryable error. Dependent updates are rejected too.
@@ -227,8 +231,8 @@ impl Editor {
         }
     }
 
-    /// Restores the full update size limit once all hosts are upgraded. The session's host may not have reported the
-    /// upgrade.
+    /// Restores the full update size limit. Call it once all hosts are upgraded, because the session's host may not
+    /// have reported the higher limit itself.
     pub fn set_upgraded(&mut self) {
         self.max_update_bytes = MAX_UPDATE_BYTES;
     }
@@ -264,7 +268,8 @@ impl Editor {
     }
 
     fn bring_up_to_date(&mut self, vector: &[u8], out: &mut Outputs) {
-        // Hocuspocus counts its step 1 as an unsynced change until its answer to our step 1 is durable.
+        // A Hocuspocus provider counts its own sync step 1 as an unsaved change. Count it here too, so that it is
+        // confirmed once the editor's sync step 2 is durable.
         *self.awaited.get_or_insert(0) += 1;
         match self.phase {
             Phase::Begun => {
@@ -278,7 +283,7 @@ impl Editor {
                 self.subscribe(DOCUMENT, Asked::Document, subscribe, out);
             }
             Phase::Opening => {}
-            // The editor has already received all updates.
+            // The editor has already received all updates, so answer its sync step 1 with an empty step 2.
             Phase::Live => {
                 out.to_editor.push(self.options.dialect.sync_step_2(&EMPTY_UPDATE));
                 self.times_asked = 0;
@@ -300,7 +305,8 @@ impl Editor {
 
     /// Requests the rejected updates again if a retry is due.
     fn retry_refused(&mut self, out: &mut Outputs) {
-        // If a step 1 is already outstanding, its answer will include the rejected updates.
+        // Do not send another sync step 1 while one is unanswered. The editor's answer to it will include the rejected
+        // updates anyway.
         if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_turn) {
             self.times_asked = 0;
             self.ask(out);
@@ -329,7 +335,8 @@ impl Editor {
                     close(&status, out);
                 }
             }
-            // If this subscription is denied, the editor simply gets no stateless messages.
+            // Ignore the reply to the subscription for Hocuspocus stateless messages. If it was denied, the editor
+            // simply does not receive them.
             Some(Asked::Listening) => {}
             Some(Asked::Awareness) => {
                 self.deny(refusal, out);
@@ -385,14 +392,16 @@ impl Editor {
 
     fn take_live(&mut self, live: Live, out: &mut Outputs) {
         self.send_updates(out);
-        // Merge by maximum, because a later `Live` may predate pushes that were confirmed since.
+        // Never lower a known clock. The state vector in this `Live` frame may be older than updates that the room has
+        // already confirmed.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
             let known = self.room.entry(client).or_default();
             *known = clock.max(*known);
         }
         match self.phase {
             Phase::Live => {
-                // A new leader has no awareness states, so publish this editor's state again.
+                // A second `Live` frame means that the session has moved to a new leader. That leader has no awareness
+                // states, so publish this editor's state again.
                 if !self.shown.payload().is_empty() {
                     self.show(out);
                 }

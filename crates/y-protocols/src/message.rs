@@ -166,8 +166,8 @@ impl Dialect {
         bytes
     }
 
-    /// Encodes a rejection that leaves the document open. Returns `None` for Hocuspocus: its only message with a reason
-    /// is [`denied`](Self::denied), which makes applications log their users out.
+    /// Encodes a rejection that leaves the document open. Returns `None` for Hocuspocus, which has no suitable message.
+    /// Its only message with a reason is [`denied`](Self::denied), and that makes applications log their users out.
     pub fn refused(&self, reason: &str) -> Option<Vec<u8>> {
         matches!(self, Dialect::YWebsocket).then(|| self.denied(reason))
     }

@@ -46,7 +46,8 @@ pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Appli
     let mut reach = Reach::new(runs, known)?;
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
-    // A gap before the first or after the last block of a client does not split a run, so check `has_holes` too.
+    // A Skip block before a client's first block or after its last block leaves the client's clock range contiguous.
+    // `takes_all` therefore misses it, and `has_holes` must be checked too.
     if !is_flawed && !has_holes && deletes_all && reach.takes_all() {
         return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
@@ -75,7 +76,7 @@ struct Outline {
     deleted: Vec<AddedClocks>,
     has_holes: bool,
     is_flawed: bool,
-    /// First clock of the run that is being read.
+    /// First clock of the contiguous clock range that is being read.
     from: Option<u64>,
 }
 
@@ -145,7 +146,8 @@ impl<'a> Reach<'a> {
         for (client, reached) in &mut clients {
             let known = known.map(|known| known.get(client).copied().unwrap_or_default());
             let next = match known {
-                // Among the runs that start within the known clocks, only the last can be accepted.
+                // A clock range can be applied only if it starts at or before the document's clock for this client. Of
+                // those ranges, only the last can contain new clocks.
                 Some(known) => reached.runs.iter().rfind(|run| run.from <= known),
                 None => reached.runs.first(),
             };
@@ -168,7 +170,8 @@ impl<'a> Reach<'a> {
         }
     }
 
-    /// Cuts each client's accepted range at its first block with a missing dependency. Visits each link once.
+    /// Shortens each client's accepted clock range so that it ends before the first block with a missing dependency.
+    /// Visits each dependency in `links` once.
     fn settle(&mut self, mut links: Vec<Link>) {
         links.sort_unstable_by_key(|link| (link.on.client, Reverse(link.on.clock)));
         let mut next: BTreeMap<YjsClient, (usize, usize)> = BTreeMap::new();
@@ -215,7 +218,8 @@ impl<'a> Reach<'a> {
         let holes = self.clients.iter().filter_map(|(client, reached)| {
             let end = reached.to.max(self.known(*client));
             let behind = reached.runs.iter().find(|run| run.from > end)?;
-            // A shortened run waits for another client's clocks, so do not report the gap after it.
+            // If a clock range was accepted only in part, its rest is waiting for another client's clocks. In that
+            // case, do not report the gap after the range as missing.
             let is_whole = reached.runs.iter().all(|run| run.to <= end || run.from > end);
             is_whole.then_some(RequiredClock { client: *client, clock: behind.from })
         });
@@ -273,8 +277,9 @@ impl Visitor for Copying<'_, '_> {
         Ok(())
     }
 
-    /// Replaces only the unstorable values of the block, since Yjs merges a client's consecutive values into one block.
-    /// The other values are kept, including those that the room already has.
+    /// Replaces the unstorable values of the block with deleted elements. Yjs merges a client's consecutive values into
+    /// one block, so the block may also contain valid values. These are kept, including those that the room already
+    /// has.
     fn flawed(&mut self, block: &Block, reason: UpdateError) -> Result<(), UpdateError> {
         if !self.reach.takes(block) {
             return Ok(());

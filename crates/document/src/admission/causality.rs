@@ -8,7 +8,8 @@ use conclave_types::AddedClocks;
 use super::UpdateError;
 use crate::structure::Id;
 
-/// A dependency: the block at clock `at` of a section needs an element of another client.
+/// A dependency: the block at clock `at` needs the element `on` of another client. The block belongs to `section`, the
+/// part of the update that holds one client's blocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Link {
     pub section: usize,
@@ -16,7 +17,7 @@ pub struct Link {
     pub on: Id,
 }
 
-/// Blocks of one section that can be applied together.
+/// Consecutive blocks of one client that can be applied together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step {
     pub section: usize,
@@ -24,7 +25,8 @@ pub struct Step {
     pub to: u64,
 }
 
-/// Returns all blocks, each after its dependencies. `links` must be sorted by section and clock. Each link is visited
+/// Returns all blocks of an update, ordered so that each comes after its dependencies. `sections` has the clock range
+/// of each client. `links` lists the dependencies and must be sorted by section and clock. Each dependency is visited
 /// once.
 pub fn order(sections: &[AddedClocks], links: &[Link]) -> Result<Vec<Step>, UpdateError> {
     let mut order = Order::new(sections, links);
@@ -61,8 +63,8 @@ impl<'a> Order<'a> {
         Self { sections, links, by_client, next, applied, waiting, steps: Vec::with_capacity(sections.len()) }
     }
 
-    /// Applies a whole section, and the parts of other sections that it depends on. Depth-first, with an explicit
-    /// stack.
+    /// Appends all blocks of one client (a section) to the order, after the other clients' blocks that they depend on.
+    /// Searches depth-first, with an explicit stack.
     fn finish(&mut self, section: usize) -> Result<(), UpdateError> {
         let mut stack = vec![(section, self.sections[section].to)];
         self.waiting[section] = true;
@@ -84,8 +86,8 @@ impl<'a> Order<'a> {
         Ok(())
     }
 
-    /// Applies the section at least up to the block containing clock `until`, or returns the section and clock that
-    /// block it.
+    /// Appends one client's blocks (a section) to the order, at least up to the block that contains clock `until`. If a
+    /// dependency is not in the order yet, stops and returns the section and clock of that dependency.
     fn advance(&mut self, section: usize, until: u64) -> Option<(usize, u64)> {
         let (mut at, end) = self.next[section];
         let mut missing = None;

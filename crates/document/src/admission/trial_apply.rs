@@ -1,8 +1,9 @@
 //! Applies a small update to a synthetic document as a trial before the update is stored.
 //!
-//! The real document is not loaded here, so the trial builds a stub with exactly the update's dependencies: types for
-//! its parents, and deleted elements for everything else. This catches updates that yrs cannot apply or encode for any
-//! document. Errors that depend on the document's content only show when the document is read.
+//! The real document is not loaded here. Instead, the trial builds a stub document that contains exactly the elements
+//! that the update depends on. Elements used as parents become shared types, and all others become deleted elements.
+//! This catches updates that yrs cannot apply or encode for any document. Errors that depend on the document's content
+//! only show when the document is read.
 
 use std::borrow::Cow;
 
@@ -43,7 +44,8 @@ pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<
     if complete { Ok(()) } else { Err(UpdateError::Inapplicable("clocks are lost".to_owned())) }
 }
 
-/// Returns the corrected update to apply after the stub document, or `None` if it needs no correction.
+/// Returns the update with any impossible element positions corrected, or `None` if it needs no correction. The
+/// positions are checked against the stub document `stage`.
 fn placed(stage: &[u8], update: &[u8], survey: &Survey) -> Result<Option<Update>, UpdateError> {
     let mut places = Places::of_documents();
     places.add(stage, &super::survey(stage, Bounds::DOCUMENT)?)?;
@@ -64,7 +66,8 @@ fn expected(mut known: Clocks, survey: &Survey) -> Clocks {
     known
 }
 
-/// Builds the stub document: an update with all dependencies of the surveyed update. Also returns the stub's clocks.
+/// Builds the stub document for a trial: an update that contains every element that the checked update depends on. Also
+/// returns the stub's state vector.
 ///
 /// The stub's elements are consecutive in one root type, in the order in which yrs applies them: highest client first.
 fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {

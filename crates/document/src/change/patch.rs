@@ -26,9 +26,10 @@ use place::{Place, emptied};
 /// Maximum number of operations in one patch.
 pub const MAX_PATCH_OPERATIONS: usize = 1_000;
 
-/// Maximum length of an array in a patch value. Inserting each element scans all earlier elements.
+/// Maximum length of an array in a patch value. Inserting an element scans all earlier elements, so the time to insert
+/// an array grows quadratically with its length.
 const MAX_ARRAY_ELEMENTS: usize = 10_000;
-/// Number of array elements that cost as much as one operation.
+/// Number of array elements that count as one operation when the cost of a patch is estimated.
 const ELEMENTS_PER_OPERATION: usize = 16;
 
 /// A list of operations that are applied in order and atomically.
@@ -191,7 +192,8 @@ impl Patcher<'_, '_> {
         }
     }
 
-    /// Returns the value at `from` as JSON and as a Yjs copy. A root type can only be copied as JSON.
+    /// Returns the value at `from` in two forms: as JSON, and as a deep copy that keeps its Yjs types. For a root type,
+    /// only the JSON is returned.
     fn copy(&mut self, from: &str) -> Done<(Value, Option<In>)> {
         let place = self.place("from", from)?;
         let value = self.value("from", &place)?;

@@ -6,7 +6,8 @@
 
 use crate::state_vector::write_number;
 
-/// Maximum number of runs in a chunk; a larger chunk is split in half. Chunks and their runs are searched linearly.
+/// Maximum number of runs (ranges of elements with consecutive clocks) in one chunk of the index. A larger chunk is
+/// split in half. Chunks and their runs are searched linearly.
 const MAX_CHUNK_RUNS: usize = 256;
 
 /// Adjacent elements with consecutive clocks.
@@ -152,7 +153,7 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// `first` is the clock of the first element inserted.
+    /// Starts an update of `client` for the root text `root`. `first` is the clock of the first element inserted.
     pub fn new(client: u64, root: &'a str, first: u64) -> Self {
         Self { client, root, first, blocks: Vec::new(), count: 0, deleted: Vec::new() }
     }

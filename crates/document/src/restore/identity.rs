@@ -8,8 +8,9 @@ use std::collections::HashMap;
 use yrs::block::ID;
 use yrs::{Any, Out, ReadTxn, Snapshot, Text, TextRef, TransactionMut};
 
-/// Maximum number of steps spent on id matching in one restore. yrs scans the whole delete set for each text. Once the
-/// limit is reached, the remaining texts are compared by content only.
+/// Maximum number of steps that one restore spends on matching characters by Yjs id. The matching is expensive because
+/// yrs scans the whole delete set for each text. Once the limit is reached, the remaining texts are compared by content
+/// only.
 const MAX_STEPS: usize = 1 << 22;
 
 /// Snapshots of the two states, taken before the restore began.

@@ -17,7 +17,7 @@ struct Elements {
     pieces: Vec<Diff<YChange>>,
     /// One number per element. A character's number is its code point.
     names: Vec<u32>,
-    /// End index in `names` of each piece.
+    /// For each entry of `pieces`, the index in `names` at which its elements end.
     ends: Vec<usize>,
 }
 

@@ -70,7 +70,7 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
         }
         SUBDOCUMENT => {
             cursor.text()?;
-            // Yjs destructures the subdocument's options, so they must be an object.
+            // The subdocument's options must be an object, because Yjs reads them with JavaScript destructuring.
             if cursor.peek()? != MAP {
                 return Err(UpdateError::Kind { what: "subdocument options" });
             }
@@ -114,8 +114,8 @@ const MAP: u8 = 118;
 const ARRAY: u8 = 117;
 const BUFFER: u8 = 116;
 
-/// Number of levels beyond the nesting limit that are still parsed, so that the rest of the update can be kept. No real
-/// value is this deep.
+/// Number of levels beyond the nesting limit that are still parsed. A value that is too deep cannot be stored, but
+/// finding its end allows the rest of the update to be kept. No real value is this deep.
 const MAX_READ_NESTING: usize = 1 << 14;
 
 /// An array or map that is being read.

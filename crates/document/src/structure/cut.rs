@@ -78,7 +78,7 @@ impl<'a> Rest<'a> {
         self.clock == self.block.clock + self.block.len
     }
 
-    /// Takes as many elements as fit in `room` bytes.
+    /// Takes as many elements from the start of the block as fit in `room` bytes.
     pub fn take(&mut self, room: usize) -> Result<Taken, UpdateError> {
         match self.elements.take(room.saturating_sub(self.head.len()))? {
             Some(run) => Ok(Taken::Piece(self.piece(&run))),
@@ -158,7 +158,8 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Takes the leading storable values. Only a list of values can be partly storable.
+    /// Takes the values that come before the first unstorable value. Returns `None` for content other than a list of
+    /// values, because such content is storable either as a whole or not at all.
     fn take_valid(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
         let Self::Values { left, bytes } = self else { return Ok(None) };
         let mut cursor = Cursor::new(bytes);

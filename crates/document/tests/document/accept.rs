@@ -65,7 +65,8 @@ impl Editor {
 
 /// Asserts that the editor's document matches the room's after the repair update.
 fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
-    // This editor keeps whole updates pending, unlike Yjs, so also apply the parts that the room accepted from them.
+    // The simulated editor holds back a whole update if a dependency is missing, whereas Yjs applies as much as it can.
+    // To make up for that, apply the parts that the room accepted from those updates.
     accepted.parts.iter().for_each(|part| author.apply(part));
     accepted.repair.iter().for_each(|repair| author.apply(repair));
     let room = Author::new(5, GcMode::KeepsSubdocuments);
@@ -217,12 +218,14 @@ fn only_the_unstorable_values_of_an_update_are_omitted() {
         assert_eq!(accepted.left_out.iter().map(ToString::to_string).collect::<Vec<_>>(), [*name]);
         assert_eq!(to_json(None, &accepted.parts).expect("shows")["t"], "b", "{name}");
     }
-    // A block of unknown length makes the rest of the update unreadable.
+    // The last case is an unknown kind of nested type. The parser cannot find the end of that block, so the whole
+    // update is rejected.
     let (name, block) = cases[4];
     assert!(accept(&section(&[block], &[0]), None, usize::MAX).is_err(), "{name}");
 }
 
-/// One message can have a million omitted parts in a root type whose name is a million bytes long.
+/// The report repeats the root type's name for each omitted part. Without truncation, one message could make it repeat
+/// a name of a million bytes a million times.
 #[test]
 fn long_root_type_name_is_truncated_in_the_report() {
     let mut block = vec![2, 1];
@@ -240,7 +243,8 @@ fn unstorable_value_is_omitted_and_the_rest_of_its_block_is_kept() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
-    // The room may have received the first value after it sent its state vector.
+    // Test with and without the first value already in the room, which may have received it after sending its state
+    // vector.
     for known in [0, 1] {
         let clocks = Clocks::from([(YjsClient(1), known)]);
         let accepted = accept(&update, Some(&clocks), usize::MAX).expect("can be read");

@@ -14,7 +14,7 @@ const VALUES: u8 = 8;
 
 #[test]
 fn arrays_nested_100_000_deep_are_refused() {
-    // yrs overflows the stack on these 200,011 bytes.
+    // Encode arrays nested 100,000 deep. The update has only 200,011 bytes, but would overflow the stack in yrs.
     let nested = [vec![1], [117, 1].repeat(100_000), vec![126]].concat();
     assert_eq!(admit(&one_block(VALUES, &nested)), Err(UpdateError::Nesting { limit: 64 }));
     for (depth, allowed) in [(64, true), (65, false)] {
@@ -199,7 +199,8 @@ proptest! {
         let _ = conclave_document::decode_state_vector(&bytes);
     }
 
-    /// Real updates consist mostly of small numbers, so such input gets deeper into the parser.
+    /// Real updates consist mostly of small numbers. Random input made of small numbers therefore gets further through
+    /// the parser than arbitrary bytes do.
     #[test]
     fn validate_and_admit_agree_on_random_small_numbers(
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),

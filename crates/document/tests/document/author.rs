@@ -119,8 +119,8 @@ fn edit_text(txn: &mut TransactionMut<'_>, random: &mut Random) {
             text.format(txn, at, 1 + random.below(len - at), bold);
         }
         3 => drop(text.insert_embed(txn, at, Any::from_json(r#"{"image":[1,2,{"x":"y\"["}]}"#).expect("json"))),
-        // Avoid surrogate pairs: yrs splits a pair if an edit falls inside it, even if the update does not record the
-        // split.
+        // Insert non-ASCII text, but no surrogate pairs. A later random edit could fall inside a pair, and yrs would
+        // then split the pair locally, even if the update does not record the split.
         4 => text.insert(txn, at, "日本é"),
         _ => text.insert(txn, at, ["a", "bc", "hello world"][random.below(3) as usize]),
     }
@@ -204,7 +204,7 @@ impl Server {
         self.log.push(update);
     }
 
-    /// Keeps an update if it is admitted and fits.
+    /// Appends an update to the log if it is valid, is new and has no missing dependencies.
     pub fn offer(&mut self, update: Bytes) -> Result<Fit, conclave_document::UpdateError> {
         let clocks = admit(&update)?;
         let fit = self.fit(&clocks);

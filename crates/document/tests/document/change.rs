@@ -183,7 +183,8 @@ fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
     );
 }
 
-/// Yjs stores nothing for an empty root type, so no step can rely on an earlier empty value.
+/// Each step is a separate patch. Yjs stores nothing for an empty root type, so a step must work even though the empty
+/// root value of an earlier step was not saved.
 #[test]
 fn a_document_is_built_step_by_step_from_empty_values() {
     let mut document = TestDocument::default();
@@ -327,7 +328,8 @@ fn patch_over_the_size_depth_or_array_limit_is_rejected() {
     assert_eq!(document.patch(&long).unwrap_err().to_string(), format!("operations[0].value: {rule}"));
 }
 
-/// A thousand copies of this text would use gigabytes before the update's size could be checked.
+/// Copies a text with a large embedded picture. If embeds were not counted, a thousand copies would use gigabytes
+/// before the update's size could be checked.
 #[test]
 fn copied_embeds_count_towards_the_patch_size_limit() {
     let doc = Doc::new();
@@ -403,7 +405,8 @@ proptest! {
     #[test]
     fn each_patch_operation_matches_the_json_patch_library(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
         let mut document = TestDocument::default();
-        // An empty root type has no kind, so the key `keep` keeps this one non-empty.
+        // The extra key `keep` prevents the root type `r` from becoming empty. An empty root type would no longer be
+        // recognisable as a map.
         let mut plain = json!({"r": {"keep": 1, "a": start}});
         document.patch(&json!([{"op": "add", "path": "/r", "value": plain["r"]}])).unwrap();
         for step in steps {

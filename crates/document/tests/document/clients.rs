@@ -27,8 +27,8 @@ fn one(client: u64) -> Bytes {
     Bytes::from(update)
 }
 
-/// yrs starts with the highest client, so all sections wait for the lowest. It then recurses once per exhausted
-/// section.
+/// Each client depends on the next lower client. yrs starts with the highest client, so it defers all blocks until it
+/// reaches the lowest. It then recurses once for each client that has no blocks left.
 #[test]
 fn long_dependency_chain_of_clients_does_not_overflow_the_stack() {
     const CLIENTS: u64 = 10_000;

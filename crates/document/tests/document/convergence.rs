@@ -61,8 +61,8 @@ proptest! {
         prop_assert_eq!(shown(&copy), shown(&authors[0]));
     }
 
-    /// A client that disconnected after `left` updates rejoins. It gets a diff of the base and the missing tail
-    /// updates.
+    /// A client that disconnected after `left` updates reconnects. It gets the part of the compacted snapshot that it
+    /// is missing, and then the later updates that it is missing.
     #[test]
     fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..80, cut in 0_usize..80) {
         let (server, authors) = session(seed, gc_mode, 80);
@@ -82,7 +82,8 @@ proptest! {
         prop_assert_eq!(shown(&old), shown(&authors[0]));
     }
 
-    /// A sole writer encodes its updates without yrs, so check that yrs reads the same text from them.
+    /// While a replica is the only client that has edited a text, it encodes its updates without yrs. Checks that yrs
+    /// reads the expected text from these updates.
     #[test]
     fn updates_encoded_by_a_sole_writer_give_the_expected_text(seed in any::<u64>(), steps in 1_usize..400) {
         let mut random = Random::new(seed);

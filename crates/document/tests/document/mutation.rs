@@ -58,8 +58,8 @@ proptest! {
                     prop_assert!(!replica.has_pending());
                     prop_assert_eq!(replica.clocks(), known);
                 }
-                // An element's right neighbour may be left of it. Only the document reveals this, and compaction then
-                // keeps the old base.
+                // The corrupted update may name a right neighbour that is really to the left of the element. The update
+                // alone does not reveal this. Compaction detects it and fails, so the old snapshot is kept.
                 Err(CompactionError::Different) => {}
                 Err(error) => prop_assert!(false, "seed {seed}: {error:?} of {tampered:?} made of {valid:?}"),
             }

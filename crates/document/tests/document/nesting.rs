@@ -52,11 +52,12 @@ pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
     thread.join().expect("no panic");
 }
 
-/// Each type arrives in its own update, so each update passes the nesting check.
+/// Each nested type arrives in its own update, so no single update exceeds the nesting limit.
 #[test]
 fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
     on_a_small_stack(|| {
-        // The two extra levels are the root type and the type inside the deepest allowed parent.
+        // The JSON is two levels deeper than the limit. The root type adds one level, and the deepest allowed parent
+        // can still contain one more type.
         const DEEPEST: usize = MAX_NESTED_TYPES + 2;
         let tail: Vec<Bytes> = (0..100_000).map(|clock| nested(clock, 1)).collect();
         let clocks = Clocks::from([(CLIENT, 100_000)]);

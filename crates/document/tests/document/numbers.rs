@@ -39,7 +39,7 @@ fn whole_numbers_render_as_integers_even_if_stored_as_floats() {
         assert_eq!(shown(Any::Number(Number::Int(number))), number.to_string());
         assert_eq!(shown(Any::Number(Number::Float(number as f64))), number.to_string());
     }
-    // A Yjs BigInt is exact above 2^53, and a nanosecond timestamp stored as a float also prints as an integer.
+    // Large numbers also print as integers: a Yjs BigInt above 2^53, and a nanosecond timestamp stored as a float.
     assert_eq!(shown(Any::Number(Number::Int(i64::MAX - 1))), "9223372036854775806");
     assert_eq!(shown(Any::Number(Number::Float(1_766_519_176e9))), "1766519176000000000");
     assert_eq!(shown(Any::Number(Number::Float(-0.0))), "0");

@@ -1,5 +1,6 @@
-//! Tests updates that claim impossible positions. yrs would link such elements across types, and read freed memory once
-//! one of the types is garbage-collected.
+//! Tests updates that claim impossible positions for their elements, such as between neighbours in different shared
+//! types. Without correction, yrs would link such an element into both types, and read freed memory once one of them is
+//! garbage-collected.
 
 use bytes::Bytes;
 use conclave_document::{Replica, admit, compact, to_json};
@@ -49,7 +50,8 @@ fn element_between_a_list_item_and_a_map_entry_joins_the_list() {
     let between = adding(3, &[&[TEXT | BEHIND | BEFORE, 1, 1, 1, 2, 1, b'x']]);
     let mut tail = vec![map(), between];
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": "v" }] }));
-    // Regression: yrs detached the value from its key, so the value outlived its map.
+    // Delete the map. Regression: yrs had detached the old value from its key, so that value was not deleted with the
+    // map.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 4), json!({ "l": [] }));
     tail.push(adding(4, &[&[TEXT | BEHIND, 1, 2, 1, b'y']]));
@@ -87,12 +89,13 @@ fn last_of_several_elements_under_one_key_wins() {
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": null }] }));
     tail.push(adding(4, &[&beside]));
     shown(&tail, 5);
-    // Regression: yrs deleted only the last value with the map, so the other values outlived the map.
+    // Delete the map. Regression: yrs deleted only the key's last value with it, and the earlier values were left
+    // without a parent.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 5), json!({ "l": [] }));
 }
 
-/// An update may repeat known elements together with new ones.
+/// The second update needs a correction, and also repeats an element that the document already has.
 #[test]
 fn corrected_update_keeps_the_known_elements_that_it_repeats() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
@@ -106,7 +109,8 @@ fn corrected_update_keeps_the_known_elements_that_it_repeats() {
     assert_eq!(to_json(Some(&base), &[]), Ok(json!({ "t": "a", "m": { "k": false } })));
 }
 
-/// The server rejects such an update, but a client may still receive one.
+/// The block starts at clocks that the document already has, but claims a different parent. The server rejects such an
+/// update, but a client may still receive one.
 #[test]
 fn block_overlapping_known_elements_continues_after_them() {
     let mut replica = Replica::new(YjsClient(9));

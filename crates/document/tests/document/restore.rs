@@ -104,7 +104,8 @@ fn restore_keeps_the_ids_of_unchanged_characters() {
     log.push(ada.insert("text", 3, "ef").unwrap());
     let update = restore(whole(&log), whole(&past), RESTORER).unwrap().unwrap();
     assert_eq!(to_json(None, &[log.clone(), vec![update.clone()]].concat()).unwrap()["text"], "abc🌍");
-    // Ada deletes her second word before she receives the restore.
+    // Before she receives the restore, Ada deletes "c🌍". Her deletion works only if the restore kept the ids of these
+    // characters.
     log.push(ada.delete("text", 0, 3).unwrap());
     log.push(update);
     assert_eq!(to_json(None, &log).unwrap()["text"], "ab");

@@ -12,7 +12,8 @@ use yrs::{Text, Transact};
 
 use crate::author::{Author, GcMode, session};
 
-/// Number of updates per compaction. A host merges at least this many into the previous base.
+/// Number of updates that the test merges in each compaction. A host merges at least this many into the document's
+/// previous snapshot.
 const TAIL: usize = 16 << 10;
 
 /// Returns a recorded single-author trace if `CONCLAVE_TRACES` is set, otherwise random edits by four authors.

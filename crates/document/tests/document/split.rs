@@ -123,7 +123,8 @@ proptest! {
         check(&server.log[..left], &whole, max);
     }
 
-    /// A client that has only the first parts makes edits, including between two pieces of a split block.
+    /// A client edits the document after it has received only the first parts of a split update. Its edits may fall
+    /// between two pieces of a block that was split.
     #[test]
     fn edits_made_between_two_parts_converge_with_the_unsplit_update(
         seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
@@ -198,8 +199,10 @@ proptest! {
     }
 }
 
-/// Asserts that each part is valid, depends only on earlier parts or on the whole update's dependencies, and that the
-/// parts add the same clocks as the whole.
+/// Splits `update` and asserts that:
+/// - each part is valid;
+/// - each part depends only on earlier parts or on the dependencies of `update`;
+/// - the parts together add the same clocks as `update`.
 fn in_order(update: &Bytes, max: usize) {
     let whole = validate(update);
     let parts = match split(update, max) {
@@ -248,7 +251,7 @@ fn a_block_is_cut_as_yjs_cuts_it() {
     let text = Bytes::from([&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 9][..], "a𝄞𝄞".as_bytes(), &[0]].concat());
     let first = [&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 5], "a𝄞".as_bytes(), &[0]].concat();
     let second = [&[1, 1, 1, 3, 0xc4, 1, 2, 9, 0, 4], "𝄞".as_bytes(), &[0]].concat();
-    // Up to three more bytes must not change the split, because they would hold only part of a character.
+    // Raising the size limit by three bytes must not change the split, because the next character needs four.
     for max in [first.len(), first.len() + 3] {
         assert_eq!(split(&text, max), Ok(vec![Bytes::from(first.clone()), Bytes::from(second.clone())]));
     }

@@ -1,15 +1,16 @@
-//! Tracks the client requests that stay active after their reply: subscriptions and the session's participant.
+//! Tracks the client requests that stay active after their reply: subscriptions, and the request that makes the
+//! session's participant present in the room.
 //!
-//! A host forgets both when the stream ends, so the gateway resends them to the new leader, each subscription with the
-//! last revision that it delivered. Invariants:
+//! A host forgets both when the stream ends, so the gateway resends them to the new leader. Each subscription is resent
+//! with the last revision that it delivered. Invariants:
 //! - A request that the client ended is never restarted. It is active only if it succeeded and no later frame ended it.
 //! - A revision is recorded only when its frame is certain to reach the client, so no event is skipped.
 //!
-//! A session that is resumed at another gateway starts empty. The client then resubscribes with sequence 0, as a
-//! gateway does.
+//! If a client resumes its session at another gateway, that gateway knows none of these requests. The client then
+//! resubscribes with sequence number 0, as a gateway does after a failover.
 //!
-//! A request that does not fit in the memory budget is tracked without its bytes. On a host failure, the client is
-//! notified that the request ended, and can restart it.
+//! A request that does not fit in the memory budget is tracked without its bytes, so it cannot be resent. On a host
+//! failure, the client is notified that the request ended, and can restart it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,10 +30,10 @@ use prost::{Message, encoding};
 use crate::frames::{framed, prefixed};
 use crate::retained::RetainedBudget;
 
-/// Maximum total size of one session's active requests. A subscription is a name and an optional state vector, so only
-/// an abusive session reaches this limit.
+/// Maximum total size of one session's active requests. A subscription holds only a resource name and an optional state
+/// vector, so normal sessions stay far below this limit.
 const BYTES_LIMIT: usize = 1 << 20;
-/// Retry delay suggested to a client whose request did not fit in the budget.
+/// Retry delay suggested to a client whose request ended in a failover because the gateway had no memory to retain it.
 const RESTART_DELAY: Duration = Duration::from_millis(250);
 
 /// Field number of `ClientFrame.subscription`.
@@ -41,8 +42,8 @@ const READ_BEFORE: &str = "the frame was read when it was sent";
 
 #[derive(Debug)]
 pub struct ActiveRequests {
-    /// Unanswered requests that become active if they succeed, by sequence number. The ledger's limits bound their
-    /// number.
+    /// Unanswered requests that become active if they succeed, by sequence number. Their number is bounded by the
+    /// session's limit on unanswered frames.
     asked: BTreeMap<u64, Asked>,
     /// Active subscriptions by their client-assigned number. At most [`MAX_SUBSCRIPTIONS`], because a host rejects
     /// more.
@@ -72,26 +73,29 @@ struct Subscription {
     revision: u64,
 }
 
-/// A retained copy of a client frame, with sequence 0 and without its gRPC prefix.
+/// A copy of a client frame, kept for resending after a failover. It has sequence number 0 and no gRPC prefix.
 #[derive(Debug)]
 enum Kept {
     Frame(Bytes),
-    /// The frame did not fit in the budget.
+    /// The frame was not copied, because it did not fit in the memory budget.
     Forgotten,
 }
 
 /// The frames to send after a change of host, each with its gRPC prefix.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resumed {
-    /// The frame that reattaches the participant. Sent before the unanswered frames, which may change or need the
-    /// participant.
+    /// The frame that makes the participant present on the new host. It is sent before the unanswered frames, because
+    /// those may update the participant or require its presence.
     pub participant: Option<Bytes>,
-    /// Frames that restart the confirmed subscriptions, ordered by number. Sent after the participant and before the
-    /// unanswered frames, because a reply implies that the client has received all earlier events.
+    /// Frames that restart the confirmed subscriptions, ordered by subscription number. They are sent after the
+    /// participant's frame and before the unanswered frames. The order matters: a client that gets a reply relies on
+    /// having received all events that preceded it.
     pub subscriptions: Vec<Bytes>,
-    /// Credit frames for subscriptions that are still unanswered. Sent after the unanswered frames.
+    /// Frames that grant flow-control credit to subscriptions whose Subscribe has no reply yet. They are sent after the
+    /// unanswered frames, which include that Subscribe.
     pub credit: Vec<Bytes>,
-    /// Status frames for the client, one for each request that ended because it did not fit in the budget.
+    /// Status frames for the client, one for each request that cannot be resent because it did not fit in the memory
+    /// budget.
     pub ended: Vec<Bytes>,
 }
 
@@ -100,13 +104,16 @@ impl ActiveRequests {
         ActiveRequests { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
     }
 
-    /// Records a frame that is about to be sent. `expects_reply` is true if the frame expects a reply. If this frame ends an
-    /// unanswered request and must be resent after it, returns that request's sequence number.
+    /// Records a frame that is about to be sent. `expects_reply` is true if the frame expects a reply.
+    ///
+    /// A frame without a reply, such as an Unsubscribe, may cancel a request that is still unanswered. In that case,
+    /// returns the request's sequence number, so that the caller can resend the frame after that request on a failover.
     pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, expects_reply: bool, frame: &[u8]) -> Option<u64> {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
-            // Record the effect now, because the reply may be lost in a host failure.
+            // Record credit, unsubscribes and detaches when they are sent and not when they are answered, because the
+            // reply may be lost in a host failure.
             body::CREDIT => {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
@@ -121,15 +128,17 @@ impl ActiveRequests {
             (true, sequence) => {
                 self.asked.insert(sequence, Asked { subject, credit: 0 });
             }
-            // The client restores a request from another gateway. The request is active unless the host rejects it.
+            // Sequence number 0 means that the client is restoring a request that it made through another gateway. The
+            // request is active unless the host rejects it.
             (false, 0) => self.begin(subject, frame),
-            // The host will reject this frame because of its sequence number.
+            // The frame's sequence number is not higher than the previous one, so the host will reject it.
             (false, _) => {}
         }
         None
     }
 
-    /// Records granted credit for the next host. Ignores a malformed credit message, which the host rejects.
+    /// Records flow-control credit that the client granted to a subscription, so that it can be granted again after a
+    /// failover. Ignores a malformed credit message, which the host rejects.
     fn credit(&mut self, number: u64, credit: &[u8]) {
         let Some(Subscription { frame, .. }) = self.subscriptions.get_mut(&number) else {
             let mut newest = self.asked.values_mut().rev();
@@ -152,7 +161,7 @@ impl ActiveRequests {
 
     /// Records the reply to `frame`, and activates the request if it succeeded.
     pub fn answered(&mut self, sequence: u64, reply: Option<Body<'_>>, frame: &[u8]) {
-        // Nearly all replies are to other frames.
+        // Fast path: for nearly all replies, no Subscribe or AttachParticipant is waiting for a reply.
         if self.asked.is_empty() {
             return;
         }
@@ -177,14 +186,15 @@ impl ActiveRequests {
                 let frame = self.keep(frame);
                 self.subscriptions.insert(number, Subscription { frame, revision: 0 });
             }
-            // The host rejects subscriptions beyond `MAX_SUBSCRIPTIONS`.
+            // The session already has `MAX_SUBSCRIPTIONS`. The host rejects further subscriptions, so do not track this
+            // one.
             Subject::Subscription(_) => {}
             Subject::Participant => self.participant = Some(self.keep(frame)),
         }
     }
 
-    /// Ends the active request and all unanswered requests for a subject. Returns the sequence number of the newest
-    /// unanswered request.
+    /// Stops tracking one subscription or the participant: removes its active request and all its unanswered requests.
+    /// Returns the sequence number of the newest of those unanswered requests.
     fn ending(&mut self, ended: Subject) -> Option<u64> {
         self.end(ended);
         let mut newest = self.asked.iter().rev();
@@ -277,8 +287,8 @@ impl Drop for ActiveRequests {
     }
 }
 
-/// Rewrites a `Subscribe` frame to resume after `revision`. For a document that has already delivered events, also
-/// disables creation, so that a document deleted during the failover is not recreated.
+/// Rewrites a `Subscribe` frame to resume after `revision`. If a document subscription has already delivered events,
+/// also sets `create` to false. Otherwise a document that was deleted during the failover would be recreated.
 fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     let envelope = ClientEnvelope::peek(frame)?;
     let request = envelope.subscribe().unwrap_or_default();
@@ -295,7 +305,8 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// Builds the status frame that reports a subscription (0 for the participant) as ended by the host failure.
+/// Builds the status frame that tells the client that a subscription ended because its host failed. Subscription number
+/// 0 stands for the session's participant.
 fn ended(subscription: u64) -> Bytes {
     let why = "the gateway keeps too much to go on with this at another host: begin it again";
     let status = ApiError::new(ErrorReason::Overloaded, why).retry_after(RESTART_DELAY);
@@ -443,8 +454,8 @@ mod tests {
         send(&mut active_requests, 0, 2, credit(9));
         assert_eq!(budget.used_bytes(), kept);
         assert_eq!(resumed(&mut active_requests), [unnumbered(1, with(25))]);
-        // Credit granted before the reply is resent after the Subscribe frame, and is merged into it once the reply
-        // arrives.
+        // Grant credit while the Subscribe is still unanswered. On a failover, that credit must be resent as a separate
+        // frame. Once the reply has arrived, it must be merged into the retained Subscribe frame.
         let asked = send(&mut active_requests, 2, 2, with(0));
         send(&mut active_requests, 0, 2, credit(3));
         send(&mut active_requests, 0, 2, credit(4));

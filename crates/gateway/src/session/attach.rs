@@ -19,7 +19,7 @@ use crate::wire::{self, Onward, Part, Read};
 /// Maximum size of a frame from a host: 128 deliveries of 256 KiB and their envelopes.
 pub const MAX_HOST_FRAME_BYTES: usize = 40 << 20;
 
-/// The shard and caller identity used for every attachment of a session.
+/// The shard and the caller identity that a session uses each time it opens a stream to a host.
 pub struct Attaching<'a> {
     pub core: &'a Core,
     pub onward: &'a Onward,
@@ -29,9 +29,9 @@ pub struct Attaching<'a> {
 /// A stream to a host that has answered Hello with Welcome.
 pub struct Attached {
     pub host: ShardHost,
-    /// Sender for the request stream; `None` after the client's half-close was forwarded. Dropping it earlier, as on a
-    /// client disconnect or gateway shutdown, resets the stream. The host then keeps the participant until its lease
-    /// expires.
+    /// Sender for the request stream, or `None` after the client's half-close was forwarded. Dropping the sender before
+    /// the half-close resets the stream, which happens on a client disconnect or gateway shutdown. After a reset, the
+    /// host keeps the participant present until its lease expires.
     pub to_host: Option<mpsc::Sender<Part>>,
     pub body: Body,
     pub deframer: Deframer,
@@ -47,7 +47,8 @@ pub struct Lost {
 }
 
 impl Attaching<'_> {
-    /// Attaches to the leader with `hello`. `lost` is the previous host stream, if any.
+    /// Opens a session stream to the shard's leader and sends `hello`. `lost` describes the session's previous stream
+    /// to a host, if one failed.
     pub async fn attach(&self, hello: Bytes, lost: Option<Lost>) -> Result<Attached, Status> {
         let (mut retry_loop, failed) = match lost {
             None => (RetryLoop::new(self.core, self.shard, STREAM_RETRY_TIMEOUT), None),
@@ -60,7 +61,7 @@ impl Attaching<'_> {
 
     async fn attempt(&self, host: ShardHost, hello: Bytes) -> Result<Attached, Failed> {
         let (to_host, request_body) = wire::written();
-        // The channel is empty, so this does not wait.
+        // The request body's buffer is still empty, so this send completes without waiting for the host.
         to_host.send(Part::Data(hello)).await.map_err(|_| Failed::cut())?;
         let request = self.onward.request(CONNECT_PATH, None, request_body);
         let (response, guard) = self.core.pool.call(&host.address, request).await?;

@@ -1,8 +1,8 @@
 //! Keeps the client frames that have no reply yet.
 //!
 //! After a host failure, the gateway resends these frames to the new leader, in order and unchanged. Invariant: a frame
-//! is in the ledger from before it is sent until its reply is forwarded, so no frame is lost and no reply is forwarded
-//! twice.
+//! is stored here from before it is sent until its reply is forwarded. No frame is therefore lost, and no reply is
+//! forwarded twice.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,14 +12,16 @@ use conclave_types::limits::{MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES
 
 use crate::retained::RetainedBudget;
 
-/// Limits on the unanswered frames of one class. At a limit, the gateway stops reading from the client.
+/// Limits on the number and total size of unanswered frames, applied separately to each [`FrameClass`]. At a limit, the
+/// gateway stops reading from the client.
 const FRAMES_LIMIT: usize = MAX_UNACKNOWLEDGED_FRAMES;
 const BYTES_LIMIT: usize = MAX_UNACKNOWLEDGED_BYTES;
 
 /// Number of answered entries above which they are removed from the queue in one pass.
 const MAX_ANSWERED: usize = 256;
 
-/// Durable and transient frames have separate limits, so that waiting receives cannot block sends.
+/// The kind of a client frame: durable frames are writes that are applied once, and all other frames are transient.
+/// Each kind has its own limits, so that receive requests that wait for items cannot block sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -80,8 +82,8 @@ impl Ledger {
         true
     }
 
-    /// Appends `ending`, such as an Unsubscribe, to an unanswered frame, so that both are resent together. `ending` has
-    /// no sequence number and therefore no entry of its own.
+    /// Appends the frame `ending`, such as an Unsubscribe, to the unanswered frame that it cancels, so that both are
+    /// resent together. `ending` cannot be stored separately, because it has no sequence number.
     pub fn append(&mut self, sequence: u64, ending: &Bytes) {
         let Some(position) = self.position(sequence) else { return };
         let entry = &mut self.frames[position];
@@ -108,7 +110,8 @@ impl Ledger {
             self.frames.pop_front();
             self.answered -= 1;
         }
-        // A receive may wait for a minute while all later frames are answered, so remove the answered entries.
+        // Answered entries normally leave only from the front of the queue. A receive request may wait there for a
+        // minute while answered entries pile up behind it, so remove them here.
         if self.answered > MAX_ANSWERED && self.answered > self.frames.len() / 2 {
             self.frames.retain(|entry| entry.frame.is_some());
             self.answered = 0;
@@ -116,8 +119,8 @@ impl Ledger {
         Some(frame)
     }
 
-    /// True if more frames may be read from the client. Always true for an empty ledger, so that other sessions cannot
-    /// block this one forever by exhausting the shared budget.
+    /// True if more frames may be read from the client. Always true if this session has no unanswered frames, so that
+    /// other sessions cannot block it forever by exhausting the shared memory budget.
     pub fn has_room(&self) -> bool {
         let fits = |load: Load| load.frames < FRAMES_LIMIT && load.bytes < BYTES_LIMIT;
         fits(self.durable) && fits(self.transient) && (self.frames.is_empty() || self.budget.has_room())
@@ -143,7 +146,8 @@ impl Ledger {
         self.frames.iter().filter_map(|entry| entry.frame.as_ref())
     }
 
-    /// Finds the entry for `sequence`. Clients number frames consecutively, so the direct index is nearly always right.
+    /// Finds the entry for `sequence`. Clients number frames consecutively, so the entry's index is nearly always its
+    /// distance from the first sequence number. Falls back to a binary search.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.frames.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

@@ -2,10 +2,11 @@
 //!
 //! The two directions are independent; otherwise a client that sends without reading could deadlock both. For
 //! backpressure, each side is read only while the other side has buffer space. Frames that arrive together are
-//! inspected and forwarded together, without a task or lock per frame. Only the ledger copies frames. A frame of events
-//! is inspected once, however many events it holds.
+//! inspected and forwarded together, without a task or lock per frame. A frame is copied only to keep it for resending.
+//! A frame of events is inspected once, however many events it holds.
 //!
-//! Budget: 4 µs of CPU per frame, round trip. Measured: 1.2 µs, for 128-byte sends on 4 sessions with 256 in flight.
+//! The target is at most 4 µs of CPU per frame and its reply. We measured 1.2 µs, for 128-byte sends on 4 sessions with
+//! 256 in flight.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -32,8 +33,8 @@ use crate::wire::{self, Part, Read};
 /// Resent frames are written in parts of about this many bytes.
 const RESEND_PART_BYTES: usize = 32 << 10;
 
-/// Maximum number of parts queued for the client before the gateway stops reading from it. Only the gateway's own
-/// rejections can reach this limit.
+/// Maximum number of buffers queued for the client before the gateway stops reading the client's requests. Host frames
+/// cannot fill the queue, so only error replies that the gateway generates itself can reach this limit.
 const MAX_UNSENT_PARTS: usize = 4_096;
 
 /// The reason why relaying stopped.
@@ -60,8 +61,8 @@ pub struct Relay<'a> {
 
 impl<'a> Relay<'a> {
     /// Creates a relay and queues the frames for the new host, in this order:
-    /// 1. the active participant and subscriptions;
-    /// 2. the unanswered frames, so that their replies follow the earlier events;
+    /// 1. the frames that restore the participant and the active subscriptions;
+    /// 2. the unanswered frames, so that the client gets their replies after the events that preceded them;
     /// 3. the frames that the client sent after its Hello.
     pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
         let resumed = session.active_requests.resume();
@@ -144,8 +145,8 @@ impl<'a> Relay<'a> {
                 Some(status) if status.code() == Code::Ok && !self.client.open => {
                     Err(Stopped::End(End::Status(status)))
                 }
-                // The host ended the stream although the client is still open. Treat this as a lost connection and
-                // reattach.
+                // The host ended the stream with OK although the client has not closed its side. Treat this as a lost
+                // connection and open a new stream to the leader.
                 Some(status) if status.code() == Code::Ok => Err(self.lost(Failed::cut())),
                 status => Err(self.lost(Failed::ended(status))),
             },
@@ -156,7 +157,8 @@ impl<'a> Relay<'a> {
         Stopped::Lost(Lost { host: self.host.host.clone(), failed })
     }
 
-    /// Stores the client frames that expect a reply in the ledger, and queues the frames for the host.
+    /// Queues the client's frames for the host. Keeps each frame that expects a reply, so that it can be resent after a
+    /// failover.
     fn take_from_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_in.add(run.messages().count() as u64);
         let run = if self.session.levels.is_upgrading() { self.refuse_unavailable(run) } else { run };
@@ -238,8 +240,8 @@ impl<'a> Relay<'a> {
                 self.session.active_requests.participant_ended();
                 Ok(true)
             }
-            // The revision can be recorded now: the relay neither reads nor leaves the host until the client's stream
-            // has this frame.
+            // Record the revision as delivered although the frame is only queued. This is safe: the relay does not read
+            // from the host or switch hosts until the frame has been written to the client's stream.
             _ if envelope.subscription > 0 && envelope.revision > 0 => {
                 self.session.active_requests.reached(envelope.subscription, envelope.revision);
                 Ok(true)

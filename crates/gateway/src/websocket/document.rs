@@ -44,7 +44,8 @@ pub async fn serve<E: EditorConnection>(
     served.err()
 }
 
-/// Relays messages until the editor disconnects. An error is the reason for closing the document.
+/// Relays messages until the editor disconnects. Returns an error with the close reason if the gateway must close the
+/// document.
 async fn talk<E: EditorConnection>(
     ctx: &SocketContext,
     link: &mut Link,
@@ -56,7 +57,8 @@ async fn talk<E: EditorConnection>(
     let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_there = true;
-    // A message too large for one push waits in `large` until `turns` yields a permit to process it.
+    // An editor message that is too large for one `PushUpdate` request needs a gateway-wide permit to be processed. It
+    // waits in `large` until the semaphore `turns` grants the permit.
     let mut large = None;
     let mut turns = PollSemaphore::new(ctx.core.large_messages.clone());
     loop {
@@ -138,8 +140,8 @@ async fn acquire_large_message_permit(
     Some((large.take()?, turn))
 }
 
-/// Waits for a write to a possibly slow editor. A large-message permit granted meanwhile is released to the next
-/// waiter.
+/// Waits for a write to the editor, which may be slow. If this editor is granted the permit to process a large message
+/// meanwhile, the permit is released, so that a slow editor does not block the others.
 async fn write_without_holding_permit<T>(
     writing: impl Future<Output = T>,
     in_line: bool,
@@ -165,7 +167,8 @@ async fn process_large_message(
 ) -> Result<(Editor, Outputs), Close> {
     let hearing = tokio::task::spawn_blocking(move || {
         hear(read, &mut editor, &bytes, &mut out);
-        // `hear` only buffers the update for batching. `settle` splits it, so it must run on this thread too.
+        // `hear` only buffers the update. The expensive splitting happens in `settle`, which must therefore run on this
+        // blocking thread too.
         editor.settle(&mut out);
         drop(turn);
         (editor, out)
@@ -173,8 +176,8 @@ async fn process_large_message(
     hearing.await.map_err(|_| Close::new(Close::INTERNAL, "a large message could not be taken"))
 }
 
-/// Splits a document that is too large for one message on a blocking thread, which may take a tenth of a second. No
-/// permit is needed, because stored documents are already validated.
+/// Splits a large document into messages for the editor. Runs on a blocking thread, because it may take a tenth of a
+/// second. Unlike a large message from an editor, this needs no permit, because stored documents are already validated.
 async fn settle_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);

@@ -19,14 +19,15 @@ use crate::auth::Caller;
 
 /// Maximum number of open documents per socket.
 const MAX_DOCUMENTS: usize = 256;
-/// Maximum total size of the sync step 1 messages kept for documents whose token was rejected. At most `MAX_DOCUMENTS`
-/// are kept.
+/// Maximum total size of the sync step 1 messages that are kept for documents whose token was rejected, in case a valid
+/// token follows. At most `MAX_DOCUMENTS` messages are kept.
 const MAX_UNOPENED_BYTES: usize = 64 << 10;
-/// Limits on the count and bytes of messages queued for one document. A larger message takes the whole queue.
+/// Limits on the number and total size of incoming messages queued for one document. A message above the size limit is
+/// still accepted, but occupies the whole queue.
 const WAITING_IN: usize = 256;
 const WAITING_IN_BYTES: usize = 256 << 10;
-/// Maximum number of messages per socket, queued or in progress, that are too large for one push. Each needs a multiple
-/// of its size in memory.
+/// Maximum number of large messages that one socket may have queued or in progress. A message is large if it does not
+/// fit in one `PushUpdate` request. Processing it needs several times its size in memory.
 const LARGE_MESSAGES: usize = 1;
 /// Capacity of the queue of outgoing messages that all documents of a socket share.
 const WAITING_OUT: usize = 64;
@@ -53,7 +54,7 @@ pub async fn serve(ctx: Arc<SocketContext>, room: &str, socket: Socket) {
     serving.run().await;
 }
 
-/// The result of a document's task: its dialect and its close reason, if any.
+/// The result of a document's task: the document's message format and its close reason, if any.
 type Left = (Dialect, Option<Close>);
 
 struct Serving<'a> {
@@ -62,15 +63,15 @@ struct Serving<'a> {
     socket: Socket,
     /// Open documents, keyed by the name that the editor sends.
     documents: HashMap<String, Document>,
-    /// The sync step 1 message of each document whose token was rejected, or empty until it arrives. The editor does
-    /// not resend this message after a valid token.
+    /// The sync step 1 message of each document whose token was rejected; empty until that message arrives. It is kept
+    /// because the editor does not send it again if a later token is accepted.
     unopened: HashMap<String, Bytes>,
     /// A message waiting for space in its document's queue. Reading from the socket pauses meanwhile, but writing
     /// continues; otherwise the document could never drain its queue.
     held: Option<(Inbox, Bytes)>,
     names: HashMap<Id, String>,
     tasks: JoinSet<Left>,
-    /// Permits for large messages.
+    /// Semaphore that limits this socket to `LARGE_MESSAGES` large messages at a time.
     large: Arc<Semaphore>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
     from_documents: mpsc::Receiver<Vec<Vec<u8>>>,
@@ -163,7 +164,8 @@ impl Serving<'_> {
                 let is_without_token = self.provider == Provider::Unversioned && !self.unopened.contains_key(name);
                 self.keep_unopened(name, &bytes);
                 if is_without_token {
-                    // Provider version 2 sends no token message if it has no token, and would wait forever.
+                    // A provider of version 2 that has no token sends no token message. Send it a denial, because it
+                    // would otherwise wait forever.
                     let dialect = Dialect::Hocuspocus { name: name.to_owned() };
                     return self.write(vec![dialect.denied("the token is missing")]).await;
                 }
@@ -202,7 +204,8 @@ impl Serving<'_> {
                 }
                 self.write(vec![dialect.denied(&close.reason)]).await
             }
-            // Ignore an invalid renewal: the previous token is still valid, and applications treat a denial as final.
+            // Ignore an invalid new token for an open document. The previous token is still valid, and sending a denial
+            // would be harmful, because applications treat it as final.
             (Err(_), Some(_)) => Ok(()),
         }
     }
@@ -234,14 +237,15 @@ impl Serving<'_> {
     /// reconnects.
     async fn leave(&mut self, id: Id, (dialect, close): Left) -> Result<(), Option<Close>> {
         if let Some(name) = self.names.remove(&id) {
-            // Keep the entry if the document has been reopened meanwhile.
+            // Remove the document only if its queue is closed. If the editor has reopened the document meanwhile, the
+            // entry belongs to the new task.
             if self.documents.get(&name).is_some_and(|document| document.inbox.messages.is_closed()) {
                 self.documents.remove(&name);
             }
         }
         let Some(close) = close else { return Ok(()) };
         match close.code {
-            // An editor fetches a new token only when it opens a socket.
+            // Close the whole socket, because an editor fetches a new token only when it opens a new socket.
             Close::UNAUTHENTICATED => Err(Some(close)),
             Close::RESTART | Close::TRY_AGAIN | Close::INTERNAL => Err(Some(close)),
             _ => self.write(self.provider.close_document(&dialect, &close)).await,
@@ -258,8 +262,9 @@ struct Document {
     inbox: Inbox,
     /// The caller whose token opened the document.
     caller: Caller,
-    /// The access granted by a just-renewed token. If sync step 1 follows, the editor has reopened the document and
-    /// needs a new session: provider version 2 closes documents silently and misses the updates sent afterwards.
+    /// The access granted by a token that the editor has just sent for this open document. If sync step 1 follows, the
+    /// editor has reopened the document and needs a new session. This happens with provider version 2, which closes a
+    /// document without telling the server and misses the updates sent afterwards.
     newer: Option<Admitted>,
 }
 
@@ -274,7 +279,8 @@ struct QueuePermits {
     large: Option<OwnedSemaphorePermit>,
 }
 
-/// A large message that holds its permit for as long as its bytes are referenced.
+/// A large message and the semaphore permit that limits how many such messages a socket holds. The permit is released
+/// when the last reference to the bytes is dropped.
 struct Large {
     bytes: Bytes,
     _place: OwnedSemaphorePermit,
@@ -327,7 +333,7 @@ async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
     }
 }
 
-/// One document's channels on a shared Hocuspocus socket.
+/// One document's incoming and outgoing message queues on a shared Hocuspocus socket.
 struct Share {
     messages: mpsc::Receiver<Waiting>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
@@ -372,7 +378,8 @@ mod tests {
 
     /// Buffer size of the in-memory connection between provider and socket.
     const LINE_BYTES: usize = 1 << 10;
-    /// A token for the document `d` without a version, as providers 2 and 3 send it. No key is known, so it is refused.
+    /// A token message for the document `d`, without a version, as providers 2 and 3 send it. The test gateway has no
+    /// token keys, so it rejects the token.
     const EARLY_TOKEN: [u8; 8] = [1, b'd', 2, 0, 3, b'j', b'w', b't'];
 
     type Page = WebSocketStream<DuplexStream>;

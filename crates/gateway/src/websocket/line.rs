@@ -88,7 +88,8 @@ struct IdleTimeout {
     limit: Duration,
     /// Deadline of the current wait, or `None` if no operation is pending.
     end: Option<Instant>,
-    /// The timer is reset only when it fires, because most waits end much earlier.
+    /// Timer that wakes the task to check `end`. It is not reset for each wait, because most waits end long before the
+    /// timeout. Instead, it is set again when it fires.
     timer: Pin<Box<Sleep>>,
 }
 

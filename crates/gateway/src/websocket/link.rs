@@ -72,8 +72,9 @@ impl Link {
         }
     }
 
-    /// Closes the session cleanly after the editor has left, and waits for its end. Without the wait, the host would
-    /// treat the editor as disconnected and keep its awareness state while it can still resume.
+    /// Closes the session cleanly after the editor has left, and waits until the host has ended it. Without the wait,
+    /// the host would see a broken connection. It would then keep the editor's awareness state for as long as the
+    /// session can be resumed.
     pub async fn leave(mut self) {
         let leaving = async {
             if !self.waiting.is_empty() {

@@ -16,8 +16,8 @@ use super::line::Line;
 
 /// Maximum message size: a whole document that was written offline, plus protocol overhead.
 const MAX_MESSAGE_BYTES: usize = MAX_DOCUMENT_BYTES as usize + (64 << 10);
-/// Maximum message size before authentication: enough for a token, or for an awareness state that follows a rejected
-/// token.
+/// Maximum message size before authentication. It is enough for a token, and for the awareness state that an editor
+/// still sends after its token was rejected.
 const MAX_EARLY_MESSAGE_BYTES: usize = 2 * MAX_AWARENESS_BYTES;
 /// Size of the read buffer, which every socket allocates even when idle.
 const READ_BUFFER_BYTES: usize = 4 << 10;
@@ -42,7 +42,7 @@ pub struct Socket {
     opened: Instant,
     line: Line,
     frames: WebSocketContext,
-    /// True after an oversized message, when the remaining input is the unread rest of that message.
+    /// True after an oversized message was rejected. The rest of that message is then still unread.
     is_overrun: bool,
 }
 
@@ -112,7 +112,8 @@ impl Socket {
             self.line.drain().await;
             Err(Gone)
         };
-        // A socket that is already old enough does not wait, but still sends the message if that does not block.
+        // If the socket has already reached `age`, the timeout fires at once. The last message is then still sent if
+        // the write does not block.
         timeout_at(end, lingering).await.unwrap_or(Ok(()))
     }
 

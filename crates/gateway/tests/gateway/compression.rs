@@ -17,7 +17,7 @@ use crate::front::{Front, token};
 use crate::in_time;
 use crate::scripted::ScriptedHost;
 
-/// Returns a call with one gzip message, whose headers name this encoding.
+/// Builds a GetRoom request with one gzip-compressed message. Its `grpc-encoding` header is set to `encoding`.
 fn call(encoding: &str, message: &impl Message) -> http::Request<Body> {
     let mut body = vec![1, 0, 0, 0, 0];
     GzEncoder::new(&message.encode_to_vec()[..], Compression::default()).read_to_end(&mut body).unwrap();

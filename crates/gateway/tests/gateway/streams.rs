@@ -94,7 +94,7 @@ async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
     let element = messages(9, "nine".into());
     second.send(&element).await;
     assert_eq!(next(&mut stream).await, element);
-    // A partly received element does not count as delivered.
+    // Break the connection in the middle of the response with revision 11. The gateway must resume after revision 9.
     second.send_bytes(framed(&messages(11, vec![1; 100].into())).slice(..50)).await;
     second.cut().await;
 
@@ -176,7 +176,8 @@ async fn consumer_keeps_its_stream_id_after_failover() {
     assert_eq!(second.read::<ConsumeItemsRequest>().await, request, "no cursor is made up");
     assert!(first.stream.is_some());
     assert_eq!(second.stream, first.stream);
-    // The consumer gets the items that it held before, with the same attempt number.
+    // The new host redelivers the item that the consumer held before, with the same attempt number. The gateway must
+    // forward all responses unchanged.
     for element in [delivery(0, 1), live(), delivery(310, 2)] {
         second.send(&element).await;
         assert_eq!(next(&mut stream).await, element);
@@ -308,7 +309,7 @@ async fn idle_stream_gets_empty_batches() {
     let mut stream = fixture.follow(0).await;
     let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
-    // An empty batch may come first if the host was slow.
+    // Skip any empty keep-alive batches, which the gateway sends first if the host was slow.
     while next(&mut stream).await != live(4) {}
     let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
     let empty_batch = FollowMessagesResponse { revision: 4, body };
@@ -342,7 +343,8 @@ async fn a_client_that_leaves_ends_the_stream_at_the_host() {
 async fn slow_client_applies_backpressure_only_to_its_own_stream() {
     const ELEMENTS: u64 = 1_000;
     const ELEMENT_BYTES: usize = 64 << 10;
-    /// Generous upper bound on the elements that fit in the windows and buffers of two connections.
+    /// Generous upper bound on the number of responses that fit in the HTTP/2 flow-control windows and buffers between
+    /// the host and the client.
     const WITHIN_REACH: usize = 128;
     let mut fixture = Fixture::set().await;
     let mut begin = async |taken: Arc<AtomicUsize>| {

@@ -161,7 +161,8 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     assert_eq!(fixture.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
     assert_eq!(fixture.read().await, asking(8, 4, Asked::Subscribe(to_messages(2))));
     assert_eq!(fixture.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
-    // Nothing else is resent, and the gateway reads from the client again.
+    // Send a new request. It must be the next frame that the host reads, which shows that nothing else was resent and
+    // that the gateway reads from the client again.
     fixture.frames.send(asking(10, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 10);
 }
@@ -217,14 +218,16 @@ async fn subscription_credit_survives_repeated_failovers() {
     fixture.ask(0, 1, credit(5)).await;
     fixture.ask(0, 1, credit(2)).await;
     fixture.ask(0, 2, credit(1)).await;
-    // Credit for an unknown subscription, or for number 0, is forwarded for the host to ignore.
+    // Grant credit to an unknown subscription and to subscription number 0. The gateway forwards both frames, and a
+    // host ignores them.
     fixture.ask(0, 3, credit(9)).await;
     fixture.ask(0, 0, credit(9)).await;
     fixture.say(events(1, 8)).await;
     fixture.change_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 7))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, 5))));
-    // Grant credit before the new host has sent anything for these subscriptions.
+    // Grant more credit before the new host has sent anything for these subscriptions. It must survive a second
+    // failover too.
     fixture.ask(0, 1, credit(3)).await;
     fixture.ask(0, 2, credit(u32::MAX)).await;
     fixture.change_host(2).await;

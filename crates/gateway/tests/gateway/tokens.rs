@@ -19,8 +19,8 @@ use crate::subscriptions::welcome;
 use crate::websockets::{self, Editor, STEP_1, closed, connect, named, open, say};
 use crate::{end, hello, in_time, next};
 
-/// Returns a token that expires in two to three seconds. It is backdated by ten seconds and rounded up to a whole
-/// second.
+/// Returns a token that expires in two to three seconds. Its lifetime is twelve seconds, but `signed` backdates it by
+/// ten, and the expiry is rounded up to a whole second.
 fn short() -> String {
     signed(6, Duration::from_secs(12))
 }

@@ -175,7 +175,7 @@ async fn rejected_editor_gets_the_reason_at_once_and_is_closed_later() {
     let denied = next(&mut editor).await;
     assert_eq!(denied[..2], [2, 0], "{denied:?}");
     assert!(denied.len() > 3, "it says why");
-    // y-websocket sends its initial messages even though it was rejected.
+    // Send sync step 1 after the rejection, as a real y-websocket client does.
     say(&mut editor, &STEP_1).await;
     assert_eq!(closed(&mut editor).await, 4401);
     assert!(opened.elapsed() >= MIN_AGE, "{:?}", opened.elapsed());

@@ -23,7 +23,7 @@ pub struct OutgoingUpdates {
     kept: Option<Kept>,
 }
 
-/// Updates that were sent to the editor, kept to detect a redundant step 2.
+/// Updates that were sent to the editor. They are kept to detect a sync step 2 that only repeats their deletions.
 #[derive(Debug, Default)]
 pub struct Kept {
     updates: Vec<Bytes>,
@@ -55,7 +55,7 @@ impl OutgoingUpdates {
         self.waiting.iter().any(|update| update.len() > UPDATE_PART_BYTES)
     }
 
-    /// Takes the queued updates, merged and split into messages for the editor.
+    /// Takes the queued updates for the editor. Small updates are merged, and large ones are split.
     pub fn tell(&mut self) -> Vec<Bytes> {
         let gathered = gather(&self.waiting, MAX_GATHERED_BYTES).into_iter();
         let updates: Vec<Bytes> = gathered.flat_map(|one| pieces(one.update)).collect();
@@ -70,7 +70,8 @@ impl OutgoingUpdates {
         updates
     }
 
-    /// Takes the updates sent before the editor's step 2, if they were kept. Call it when step 2 arrives.
+    /// Returns the updates that were sent to the editor so far, and stops keeping them. Returns `None` if they were not
+    /// kept. Call it when the editor's sync step 2 arrives.
     pub fn answered(&mut self) -> Option<Kept> {
         self.kept.take()
     }

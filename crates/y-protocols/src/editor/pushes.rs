@@ -15,11 +15,11 @@ use super::MAX_GATHERED_BYTES;
 
 /// Allowance for a frame's overhead: the document name (at most 512 bytes), the room name and numeric fields.
 const AROUND_UPDATE: usize = 1_024;
-/// Number and size of answered frames at which an acknowledgement must be sent to the room.
+/// Number and total size of answered frames at which the gateway must acknowledge their replies to the room.
 const MAX_OWED_FRAMES: u64 = 64;
 const MAX_OWED_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES / 4;
-/// Limits on in-flight frames and bytes. They leave room in the session's window for answered but unacknowledged
-/// frames.
+/// Limits on the number and total size of frames that await a reply. They are below the session's flow-control limits,
+/// which also count answered frames until their replies are acknowledged.
 const MAX_FRAMES: usize = MAX_UNACKNOWLEDGED_FRAMES - 2 * MAX_OWED_FRAMES as usize;
 const MAX_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES - MAX_OWED_BYTES - UPDATE_PART_BYTES / 4;
 
@@ -45,7 +45,8 @@ pub struct Settled {
 struct Update {
     origin: Origin,
     deletes: bool,
-    /// Parts that are not sent yet. `under_way` counts the parts in flight.
+    /// Parts of the update that are not sent yet. The next field, `under_way`, is the number of parts that were sent
+    /// and await a reply.
     waiting: VecDeque<Bytes>,
     under_way: usize,
     refusal: Option<Status>,
@@ -94,7 +95,8 @@ impl Pushes {
 
     /// Queues an update, given as one or more parts to push.
     pub fn enter(&mut self, parts: Vec<Bytes>, origin: Origin) {
-        // The last part ends with the delete set, which is a single 0 if it is empty.
+        // Check whether the update deletes anything. Its last part ends with the delete set, and an empty delete set is
+        // a single 0 byte.
         let deletes = parts.last().and_then(|part| part.last()) != Some(&0);
         self.updates.push_back(Update { origin, deletes, waiting: parts.into(), under_way: 0, refusal: None });
     }
@@ -136,8 +138,8 @@ impl Pushes {
             |status| matches!(reason_of_frame(status), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound));
         match &refusal {
             None => clocks.raise(room),
-            // Drop the remaining parts, because the editor will be asked to resend them. After other errors they may
-            // still apply.
+            // After NEED_SYNC or DOCUMENT_NOT_FOUND, drop the unsent parts, because the editor will be asked to send
+            // the update again. After other errors, keep them, because the room may still accept them.
             Some(status) if update.refusal.is_none() && is_asked_anew(status) => update.waiting.clear(),
             Some(_) => {}
         }

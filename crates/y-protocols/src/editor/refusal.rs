@@ -11,7 +11,8 @@
 pub struct Refusal {
     /// The most recent rejection reason.
     pub reason: String,
-    /// Number of rejected editor messages. They become durable with the next accepted step 2, which contains them all.
+    /// Number of editor messages whose updates were rejected. The editor's next sync step 2 contains all these updates,
+    /// so they are confirmed together once it is accepted.
     pub messages: u64,
     may_be_over: bool,
     was_asked: bool,
@@ -24,7 +25,8 @@ impl Refusal {
         self.messages += messages;
     }
 
-    /// Records that the editor has deleted something, so a retry may succeed.
+    /// Records that the editor has deleted something. That may have removed the cause of the rejection, so a retry may
+    /// succeed.
     pub fn may_be_over(&mut self) {
         self.may_be_over = true;
     }
@@ -34,13 +36,15 @@ impl Refusal {
         self.ends_with_an_upgrade = true;
     }
 
-    /// Starts a new ping interval, which allows one more retry.
+    /// Allows one more retry of the rejected updates. Called on each ping, which limits retries to one per ping
+    /// interval.
     pub fn ping(&mut self, is_upgraded: bool) {
         self.was_asked = false;
         self.may_be_over |= is_upgraded && self.ends_with_an_upgrade;
     }
 
-    /// Returns true if a retry is due now, and marks it as done.
+    /// Returns true if the rejected updates should be requested again now. If so, records that this ping interval's
+    /// retry is used.
     pub fn take_turn(&mut self) -> bool {
         let is_due = self.may_be_over && !self.was_asked;
         if is_due {

@@ -27,12 +27,14 @@ const LEFT_OUT_TYPE: &str = "conclave.left_out";
 impl Editor {
     pub(super) fn push(&mut self, update: Bytes, origin: Origin, out: &mut Outputs) {
         let Origin { messages, is_answer } = origin;
-        // A step 2 always contains the whole delete set, including deletions that the room already has.
+        // A sync step 2 always contains the whole delete set, including deletions that the room already has. Compare it
+        // with the updates sent to the editor to see whether it contains anything new.
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
             Some(told) => told.has_all_of(&update),
-            // The sent updates are no longer known, so assume that a read-only editor's deletions only echo them.
+            // The updates sent to the editor were not kept, so there is nothing to compare with. If a read-only
+            // editor's step 2 has only deletions, assume that it received them from the room.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
         };
         if nothing_new {
@@ -41,7 +43,8 @@ impl Editor {
         if self.options.read_only {
             return self.report_refusal("the token allows to read the document, not to edit it", messages, out);
         }
-        // Drop deleted content: an undone paste is part of every step 2 for as long as it can be redone.
+        // Remove deleted content from a sync step 2. For example, Yjs includes an undone paste in every step 2 for as
+        // long as the user can redo it.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
@@ -109,7 +112,8 @@ impl Editor {
             let push = PushUpdateRequest {
                 name: self.name.clone(),
                 update,
-                // Opening already created the document. If it was deleted since, an update must not recreate it.
+                // Once the document is open, it is known to have existed. If it was deleted since, an update must not
+                // recreate it.
                 create: if self.phase == Phase::Live { Some(false) } else { self.options.create },
                 request_id: String::new(),
             };
@@ -134,8 +138,8 @@ impl Editor {
                 let reason = refused.reason.clone();
                 self.refuse(&reason, origin.messages, out);
             }
-            // Ask the editor to sync again. If the document is missing, the room is about to report its deletion or its
-            // new path.
+            // Ask the editor to sync again. DOCUMENT_NOT_FOUND is not fatal here: an event with the document's deletion
+            // or its new path is about to arrive from the room.
             (Some(_), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound), _) => {
                 let was_asked = self.awaited.is_some();
                 *self.awaited.get_or_insert(0) += origin.messages;
@@ -148,20 +152,22 @@ impl Editor {
                 Some(ErrorReason::UpdateInvalid | ErrorReason::DocumentTooLarge | ErrorReason::ScopeMissing),
                 _,
             ) => return self.refuse(&status.message, origin.messages, out),
-            // The part is within the new size limit, but this host does not know about the upgrade yet.
+            // The update is within the size limit of an upgraded cluster, but this host still applies the old, lower
+            // limit. Request the update again later.
             (Some(_), Some(ErrorReason::TooLarge), _) => return self.hold(origin.messages, out),
             // Close the document. The editor still has the update and resends it after reconnecting.
             (Some(status), ..) => return close(&status, out),
         }
-        // Ignore deletions in a step 2, which always repeats the whole delete set.
+        // A new deletion may have removed the cause of an earlier rejection, so retry the rejected updates. Deletions
+        // in a sync step 2 do not count, because it always repeats the whole delete set.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::may_be_over);
             self.retry_refused(out);
         }
     }
 
-    /// Confirms to the editor that an update is durable. An accepted step 2 also confirms all previously rejected
-    /// messages.
+    /// Confirms to the editor that an update is durable. A sync step 2 contains all previously rejected updates, so
+    /// accepting it confirms those too.
     fn accept(&mut self, origin: Origin, out: &mut Outputs) {
         let refused = if origin.is_answer { self.refused.take() } else { None };
         if refused.is_some() {

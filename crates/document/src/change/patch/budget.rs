@@ -39,7 +39,7 @@ impl Budget {
     fn spend_text(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
-            // A copy repeats the formatting attributes for each text chunk.
+            // A copy of the text stores the formatting attributes once per chunk, so count them for every chunk.
             for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
                 self.spend(name.len())?;
                 self.spend_value(format)?;

@@ -61,8 +61,8 @@ impl Patcher<'_, '_> {
         }
     }
 
-    /// Lets an empty root type take the kind of the empty value it is tested against, unless the patch already gave it
-    /// a kind.
+    /// Prepares a `test` operation that compares an empty root type with `{}`, `[]` or `""`. An empty root type has no
+    /// kind (map, array or text), so it takes the kind of `value`. A kind that the patch assigned earlier is kept.
     pub fn expect_kind(&mut self, place: &Place, value: &Value) {
         match place {
             Place::Root(root) if emptied(value).as_ref() == Some(value) && self.is_empty(root) => {
@@ -95,8 +95,8 @@ impl Patcher<'_, '_> {
         Ok(shape)
     }
 
-    /// Infers the kind of an empty root type. An emptied root type keeps its earlier kind. A never-used one is an array
-    /// if the next token is `0` or `-`.
+    /// Infers whether an empty root type is a map or an array. If it once had content, it keeps the kind that it had
+    /// then. If it was never used, it is an array if the next path token is `0` or `-`.
     fn kind_of_empty(&self, root: &str, token: &str) -> Done<Value> {
         let is_array = match index(token) {
             None => false,

@@ -127,7 +127,8 @@ fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
     let pushes = harness.pushes();
     harness.refuse(pushes[0], ApiError::need_sync());
     assert_eq!(harness.told(), [plain.sync_step_1(&[0])]);
-    // The editor resends the picture as garbage-collected, together with the text typed after it.
+    // The editor's sync step 2 now has only a garbage-collected block in place of the deleted picture, followed by the
+    // text typed after it.
     harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
     let pushes = harness.pushes();
     harness.answer(pushes[0], pushed());
@@ -143,7 +144,7 @@ fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
         harness.hear(Message::SyncStep1(&[0])).live();
         harness.frames();
         harness.told();
-        // Client 1 has "a", a missing letter and then "c". Client 2 has "x".
+        // Build an update with a clock gap: client 1 has "a", a skipped clock and then "c". Client 2 has "x".
         let rest = [10, 1, 0x84, 1, 1, 1, b'c'];
         let hole = [&[2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 3, 1, 0, 4, 1, 1, b't', 1, b'a'], &rest[..], &[0]].concat();
         harness.hear(Message::SyncStep2(&hole));
