@@ -16,7 +16,8 @@ use protox::Compiler;
 use protox::prost::Message;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // Read at run time: with a shared target folder, another checkout may have compiled this script.
+    // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
+    // into this script could point to another checkout.
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     // Cargo watches the directory recursively, so new files are picked up automatically.
@@ -35,7 +36,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .filter_map(|method| method.frame.as_ref())
         .fold(configure(), |config, body| config.boxed(format!(".conclave.v1.ServerFrame.body.{}", body.name())));
     boxed
-        // Test servers implement only the methods that they need. Hosts implement all, by `for_each_service!`.
+        // Default stubs let test servers implement only the methods that they need. Hosts implement every method,
+        // through the macro `for_each_service!`.
         .generate_default_stubs(true)
         // Use the `Status` type of tonic-types, so that its helpers also work on session frames.
         .extern_path(".google.rpc", "::tonic_types::pb")
@@ -49,8 +51,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 fn configure() -> tonic_prost_build::Builder {
     tonic_prost_build::configure()
-        // Clients are made from a channel the caller already has; a generated `connect` would also clash with the
-        // method of that name.
+        // Do not generate the `connect` constructor. Callers already have a channel, and the name would clash with the
+        // RPC `Connect`.
         .build_transport(false)
         .bytes(".")
         .btree_map(".")

@@ -106,8 +106,10 @@ pub struct SyncPath {
     pub read_only: bool,
 }
 
-/// A path pattern of a grant: an exact path, or a prefix followed by `*`. Patterns are compared as text, so a pattern
-/// that is not a canonical path matches nothing.
+/// A pattern for the document paths that a token may access: an exact path, or a prefix followed by `*`.
+///
+/// Patterns are compared as text, and document paths are always canonical (no empty, `.` or `..` segments). A pattern
+/// that contains such a segment therefore matches nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PathPattern {
     Exact(String),
@@ -204,12 +206,12 @@ impl Claims {
         self.rights.admin || self.rights.messaging.read
     }
 
-    /// Scope `sync` for this path.
+    /// True if the claims grant the scope `sync` (access to documents) for this path.
     pub fn may_open(&self, path: &DocumentPath) -> bool {
         self.rights.admin || self.rights.sync.access(path).is_some()
     }
 
-    /// Scope `sync` for at least one path.
+    /// True if the claims grant the scope `sync` (access to documents) for at least one path.
     pub fn may_open_any_document(&self) -> bool {
         self.rights.admin
             || match &self.rights.sync {

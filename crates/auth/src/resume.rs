@@ -1,8 +1,8 @@
 //! Signs and verifies resume tokens, which a client presents to resume its session on any gateway.
 //!
-//! Resume tokens are opaque to clients. The host accepts one only together with a valid token of the same participant,
-//! and only for the room it was issued for. A resume token does not expire: the session record decides if the session
-//! can be resumed.
+//! Resume tokens are opaque to clients. The host accepts a resume token only together with a valid authentication token
+//! of the same participant, and only for the room it was issued for. A resume token has no expiry time of its own. The
+//! session's stored state decides if the session can still be resumed.
 
 use conclave_proto::status::ApiError;
 use conclave_types::{AttachmentNumber, ParticipantName, ProjectId, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
@@ -12,12 +12,12 @@ use crate::seal;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResumeToken {
     pub session: SessionId,
-    /// The attachment that the token was issued to. A newer attachment fences it off.
+    /// Number of the session's stream that received this token. A stream with a higher number supersedes that stream.
     pub attachment: AttachmentNumber,
     pub room: RoomUid,
     pub project: ProjectId,
     pub participant: ParticipantName,
-    /// Issue time, according to the shard's applied clock.
+    /// Time at which the token was issued, by the shard's replicated clock.
     pub issued: Timestamp,
 }
 
@@ -43,7 +43,8 @@ impl ResumeToken {
         body.extend_from_slice(&self.room.slot.0.to_be_bytes());
         body.extend_from_slice(&self.room.number.0.to_be_bytes());
         body.extend_from_slice(&self.issued.0.to_be_bytes());
-        // A project has at most 63 characters; the participant takes the rest.
+        // A project id has at most 63 characters, so its length fits in one byte. The participant name needs no length,
+        // because it is the last field.
         body.push(self.project.as_bytes().len() as u8);
         body.extend_from_slice(self.project.as_bytes());
         body.extend_from_slice(self.participant.as_bytes());

@@ -78,8 +78,8 @@ fn granted() -> bool {
 }
 
 impl ApiScope {
-    /// Returns the granted rights, or `None` if a queue name is invalid. Guessing the name could grant too much or too
-    /// little.
+    /// Returns the granted rights, or `None` if the grant contains an invalid queue name. Such a name is not repaired
+    /// or skipped, because a wrong guess could grant too much or too little.
     pub(crate) fn rights(&self) -> Option<Rights> {
         let rooms = self.rooms.as_ref().map(|section| RoomRights {
             read: section.read,

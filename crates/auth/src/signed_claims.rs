@@ -60,7 +60,8 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
     if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS || now.0 >= message.expires_ms {
         return Err(ClaimsError::Expired);
     }
-    // The signature is valid, so unparsable claims come from a gateway of another version. Reject them too.
+    // The signature is valid, so a real gateway wrote these claims. If they cannot be parsed, that gateway runs another
+    // version; they are rejected like forged claims.
     from_wire(message).ok_or(ClaimsError::Forged)
 }
 

@@ -130,8 +130,8 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     token.claims.checked(key.project, now)
 }
 
-/// Configures the JWT library to check only signature, algorithm and audience. Its time checks would read the wall
-/// clock.
+/// Configures the JWT library to check only signature, algorithm and audience. The library's own time checks are turned
+/// off, because they would read the wall clock instead of the time that the caller passes in.
 fn validation(audience: Option<&str>) -> Validation {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_exp = false;
@@ -171,7 +171,7 @@ struct TokenClaims {
     sub: String,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     kid: Option<String>,
-    /// Never read, so that other libraries may write any value.
+    /// Ignored when a token is parsed, so a token from another library is accepted with any `version` value.
     #[serde(skip_deserializing)]
     version: String,
     exp: NumericDate,

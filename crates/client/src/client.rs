@@ -15,8 +15,8 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::{ClientError, EventStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// HTTP/2 keepalive. A crashed machine does not close its connections, so one counts as lost after the interval plus
-/// the timeout.
+/// Interval between HTTP/2 keepalive pings. Pings are needed because a crashed machine does not close its connections.
+/// A silent connection counts as lost after this interval plus `PING_TIMEOUT`.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flow-control windows large enough for many replies in flight; the HTTP/2 default is 64 KiB.
@@ -62,8 +62,8 @@ impl Client {
         Ok(Client { channel, authorization, gives_request_ids: false })
     }
 
-    /// Returns this client with a random `request_id` for each unary write that has none. With it, the gateway repeats a
-    /// write whose outcome it does not know, for instance because a host was killed.
+    /// Returns a client that adds a random `request_id` to each unary write that has none. The id lets the gateway
+    /// safely retry a write whose outcome it does not know, for instance because a host was killed.
     #[must_use]
     pub fn with_request_ids(self) -> Client {
         Client { gives_request_ids: true, ..self }

@@ -52,7 +52,8 @@ enum State<E> {
     Lost {
         try_at: Instant,
     },
-    /// Opening failed with a transient error. The reader gets this error unless the stream is reconnecting.
+    /// Opening the stream failed with a transient error. The stream retries if [`EventStream::reconnecting`] was
+    /// called; otherwise the reader gets this error.
     Refused(ClientError),
     Ended,
 }
@@ -62,7 +63,8 @@ impl<R: StreamRequest> EventStream<R> {
     pub async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
-            // An error without a reason is a connection failure, which is returned immediately.
+            // Keep a transient error from the cluster, so that a reconnecting stream can retry. Connection failures
+            // have no `reason`, and are returned immediately.
             Err(error) if error.reason.is_some() && error.is_transient() => State::Refused(error),
             Err(error) => return Err(error),
         };
@@ -175,8 +177,8 @@ impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}
 impl Resumable for OpenDocumentRequest {}
 /// A resumed stream first resends the deliveries that the consumer holds, so a delivery may arrive twice with the same
-/// attempt number. If the connection between client and gateway broke, those deliveries have failed instead, and their
-/// items arrive as a new attempt.
+/// attempt number. The exception is a broken connection between client and gateway, which counts as a consumer crash.
+/// The held deliveries then fail, and their items arrive with a new attempt number.
 impl Resumable for ConsumeItemsRequest {}
 /// A resumed stream starts with a new snapshot.
 impl Resumable for WatchParticipantsRequest {}

@@ -46,7 +46,7 @@ const ENVELOPE_BYTES: usize = 32;
 pub struct SessionOptions {
     /// Time for which the session tries to reconnect before its pending frames fail. Default 30 s.
     pub reconnect_for: Duration,
-    /// Maximum number of durable frames in flight: 1 to 1,024, further capped by the cluster's limit. Default 1,024.
+    /// Maximum number of writes in flight: 1 to 1,024, further capped by the cluster's limit. Default 1,024.
     pub window: usize,
 }
 
@@ -77,8 +77,8 @@ impl<T: FromResponse> Future for Reply<T> {
     type Output = Result<T, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Bypass tokio's cooperative budget. Otherwise a program that awaits thousands of replies at once would poll
-        // all of them again for every 128 that have arrived.
+        // Bypass tokio's cooperative budget, which makes a task yield after 128 ready replies. A program that awaits
+        // thousands of replies at once would otherwise poll all of them again after each yield.
         let receiver = std::pin::pin!(unconstrained(&mut self.receiver));
         receiver.poll(context).map(|received| {
             let response = received.map_err(|_| ClientError::closed())??;
@@ -102,13 +102,15 @@ impl FromResponse for Subscribed {
 
 macro_rules! frame_methods {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        /// One method for each frame. See `proto/conclave/v1` for their behaviour and errors.
+        /// One method for each request that a session can send. See `proto/conclave/v1` for their behaviour and errors.
         ///
         /// - Writes are durable: applied once and in order, even if connections fail.
-        /// - A receive that is resent after a reconnect returns its original deliveries while they are leased.
+        /// - If a receive request is resent after a reconnect, it returns the same deliveries as the first time,
+        ///   provided that they are still leased.
         /// - A reconnect may duplicate awareness and ephemeral messages.
-        /// - `attach_participant` attaches the session's one participant, or changes its role and attributes. The
-        ///   session reattaches the participant after every reconnect and renews its lease; see [`Session::detached`].
+        /// - `attach_participant` adds the session's one participant to the room, or changes its role and attributes.
+        ///   The session reattaches the participant after every reconnect and renews its lease; see
+        ///   [`Session::detached`].
         impl Session {
             $(pub fn $method(&self, request: $request) -> Reply<$response> {
                 self.call(request)
@@ -171,8 +173,9 @@ impl Session {
         }
     }
 
-    /// Waits until the window has room, so that a new frame would be sent immediately. Call this before each frame when
-    /// sending more than fits in flight. Frames beyond the window are queued, and rejected once that queue is full.
+    /// Waits until the send window (the limit on frames in flight) has room, so that a new frame would be sent
+    /// immediately. To send more frames than the window holds, call this before each frame. Without it, extra frames
+    /// are queued, and are rejected once that queue is full.
     pub async fn ready(&self) {
         self.shared.ready().await;
     }
@@ -209,8 +212,8 @@ impl Session {
         })
     }
 
-    /// Encodes and queues a frame. `purpose` receives the encoded frame, without a sequence, so that it can be kept for
-    /// resending.
+    /// Encodes and queues a frame. The callback `purpose` says what the reply will change in the session's state. It is
+    /// given the encoded frame without a sequence number, so that it can keep the frame for resending.
     fn put<T>(&self, class: FrameClass, frame: ClientFrame, purpose: impl FnOnce(&Bytes) -> Purpose) -> Reply<T> {
         let (reply, receiver) = oneshot::channel();
         let size = frame.encoded_len() + ENVELOPE_BYTES;
@@ -237,7 +240,7 @@ impl Drop for Session {
 }
 
 fn refuse(reply: ReplySender, error: ClientError) {
-    // The caller may have dropped the reply future, which is allowed.
+    // Sending fails if the caller has dropped the reply future. Callers may do that, so the failure is ignored.
     let _ = reply.send(Err(error));
 }
 

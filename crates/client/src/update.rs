@@ -6,7 +6,8 @@ use conclave_proto::v1::{Gap, Live};
 /// One element of a subscription or a stream of events.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Update {
-    /// Resume cursor: all events up to this room revision have been delivered. 0 while no such revision is known.
+    /// Revision to resume from: all events up to this room revision have been delivered. 0 if the stream has no such
+    /// revision yet.
     pub revision: u64,
     pub kind: UpdateKind,
 }

@@ -16,7 +16,8 @@ use tonic::{Code, Status};
 
 /// Timeout for any condition that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A short participant lease, so that the session pings far more often than it would without a participant.
+/// A short participant lease. The session pings to renew it, so tests see pings much sooner than at the default
+/// interval.
 const LEASE: Duration = Duration::from_millis(60);
 /// Capacity of a subscription's buffer.
 const BUFFERED: u64 = 64;
@@ -31,7 +32,7 @@ async fn open(gateway: &mut Gateway) -> (Session, Attachment) {
     (session.expect("a session"), attachment)
 }
 
-/// Subscribes to a resource and makes the gateway confirm.
+/// Subscribes to a resource, and sends the scripted gateway's confirmation.
 async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &str) -> Subscription {
     let request = Subscribe { resource: resource.to_owned(), ..Default::default() };
     let answered = async {
@@ -42,7 +43,7 @@ async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &st
     subscription.expect("a subscription")
 }
 
-/// Attaches a participant and makes the gateway confirm.
+/// Attaches a participant, and sends the scripted gateway's successful reply.
 async fn attach(session: &Session, attachment: &mut Attachment, role: &str) {
     let request = v1::AttachParticipantRequest { role: role.to_owned(), ..Default::default() };
     let reply = session.attach_participant(request);
@@ -185,7 +186,7 @@ async fn unread_subscription_does_not_block_closing_the_session() {
     }
     attachment.say(asked.sequence, 0, Body::PostMessage(v1::PostMessageResponse::default())).await;
     let served = async {
-        // The client sends the final acknowledgement and then ends its half of the stream.
+        // A closing client must acknowledge the last reply before it ends its half of the stream.
         assert_eq!(attachment.next().await.acknowledged, asked.sequence);
         drop(attachment);
     };

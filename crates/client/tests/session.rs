@@ -94,7 +94,7 @@ async fn superseded_session_is_not_resumed() {
     cluster.attach_elsewhere();
     host.kill().await;
     host.restart(&cluster);
-    // The frame was applied, but its reply never arrived.
+    // The host applied the send but never replied, so the client must report OUTCOME_UNKNOWN.
     let error = in_time(reply).await.unwrap_err();
     assert_eq!((error.code, error.reason), (Code::Unavailable, Some(ErrorReason::OutcomeUnknown)), "{error}");
     let later = in_time(session.send_items(send(body(1)))).await.unwrap_err();

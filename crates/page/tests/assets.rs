@@ -5,7 +5,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Variable in which `cargo xtask test` passes the folder of the npm packages; `web` if unset.
+/// Environment variable in which `cargo xtask test` passes the folder of the npm packages. If it is unset, the folder
+/// `web` is used.
 const FOLDER: &str = "CONCLAVE_PAGE";
 const BUILD: &str = include_str!("../web/build.mjs");
 
@@ -23,7 +24,8 @@ fn packages(own: &Path) -> Result<PathBuf, &'static str> {
 
 #[test]
 fn committed_assets_match_a_build_of_their_source() {
-    // Read at run time: with a shared target folder, another checkout may have compiled this test.
+    // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
+    // into this test could point to another checkout.
     let home = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("the folder of the package"));
     let packages = match packages(&home.join("web")) {
         Ok(packages) => packages,

@@ -92,7 +92,7 @@ fn framed(method: &Method) -> String {
     )
 }
 
-/// Returns a macro that passes a list to the macro that its caller names.
+/// Returns the source of a macro `name`, which takes the name of another macro and invokes that macro with `entries`.
 fn list(name: &str, content: &str, entries: &str) -> String {
     format!(
         "/// Calls the given macro with {content}.
@@ -120,7 +120,7 @@ fn signature(method: &Method) -> String {
     format!("{}({}) -> {}", snake_case(&method.name), method.request, method.response)
 }
 
-/// Returns the name of the method's variant in the bodies of both frames.
+/// Returns the name of the method's variant in the `Body` enums of `ClientFrame` and `ServerFrame`.
 fn variant(method: &Method) -> String {
     method.frame.as_ref().map(|field| camel_case(field.name())).unwrap_or_default()
 }

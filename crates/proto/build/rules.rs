@@ -5,7 +5,8 @@ use protox::prost_reflect::{
 };
 
 const PACKAGE: &str = "conclave.v1";
-/// Frame body field numbers reserved for writes. A gateway identifies durable frames by this range alone.
+/// Field numbers that are reserved for write requests in a session frame's body. A gateway recognises a write only by a
+/// field number in this range.
 const DURABLE_FRAMES: std::ops::Range<u32> = 20..60;
 
 pub struct Service {
@@ -30,8 +31,9 @@ pub struct Method {
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
     pub has_revision: bool,
-    /// True if the response embeds a message of this package. Frames box such responses. Otherwise every reply,
-    /// including the frequently moved reply to a send, would be as large as the largest response.
+    /// True if the response contains a message of this package, which makes its Rust type large. Such responses are
+    /// boxed in the `ServerFrame` body enum. Otherwise every reply would be as large as the largest response, including
+    /// the very frequent reply to a send.
     pub has_large_response: bool,
 }
 

@@ -91,10 +91,12 @@ pub(crate) fn documented_reasons() -> Vec<(ErrorReason, String)> {
     reasons
 }
 
-/// Deployed clients rely on the API, so every change must be deliberate. `CONCLAVE_REWRITE=1` accepts a change.
+/// Deployed clients rely on the API, so every change must be deliberate. To accept a change, run this test with
+/// `CONCLAVE_REWRITE=1`.
 #[test]
 fn api_descriptor_matches_the_committed_file() {
-    // Read at run time: with a shared target folder, another checkout may have compiled this test.
+    // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
+    // into this test could point to another checkout.
     let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/descriptor.binpb";
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {
         std::fs::write(&path, crate::FILE_DESCRIPTOR_SET).expect("descriptor.binpb can be written");
@@ -117,7 +119,8 @@ fn field_1_of_every_request_is_its_resource() {
         let input = method.input_type().trim_start_matches(".conclave.v1");
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
-        // A session names its room in its first frame, and the gateway answers GetLimits itself.
+        // Two methods have no resource in field 1. `Connect` names its room in its first frame, and `GetLimits` is
+        // answered by the gateway without routing.
         if ["Connect", "GetLimits"].contains(&method.name()) {
             continue;
         }
@@ -136,8 +139,9 @@ fn assert_field_1(message: &DescriptorProto, names: &[&str]) {
     assert_eq!((first.r#type(), first.label()), (Type::String, Label::Optional), "{}", message.name());
 }
 
-/// A gateway resumes any server stream generically, using the request's `after_revision` and each element's `revision`.
-/// Elements must therefore have the same fields as a session's event frames.
+/// A gateway resumes all server streams with the same code, which uses the request's `after_revision` and each
+/// response's `revision`. For that to work, every stream response must have the same fields as a session's event
+/// frames.
 #[test]
 fn server_streams_have_the_fields_needed_to_resume() {
     let files = public_files();
@@ -225,7 +229,8 @@ fn envelope_fields_are_below_10_and_body_fields_match_their_constants() {
     assert_eq!(bodies(".ServerFrame"), server.len() + methods, "a body with neither a constant nor a method");
 }
 
-/// Generated clients show comments but not options, so the comment must repeat the scope.
+/// Users of generated clients see a method's comment but not its proto options. The comment must therefore also name
+/// the scope (permission) that the method needs.
 #[test]
 fn comment_of_a_method_names_its_scope() {
     for file in public_files() {

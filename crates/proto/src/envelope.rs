@@ -1,8 +1,9 @@
-//! Partial parsing for gateways: reads field 1 of a request, and the envelope and body kind of a frame.
+//! Partial parsing for gateways. Reads the resource name (field 1) of a request. For a session frame, reads its
+//! envelope (the numeric header fields) and the kind of its body.
 //!
 //! Nothing is fully decoded or copied. Payloads are skipped by their length, so a frame of a feature that this version
-//! does not know passes through unchanged. The host decodes the same bytes with generated code. Input that the two
-//! could interpret differently (a frame with two bodies) is rejected here.
+//! does not know passes through unchanged. The host later decodes the same bytes with generated code. A frame with two
+//! bodies is rejected here, because gateway and host could interpret it differently.
 
 mod again;
 
@@ -10,13 +11,13 @@ use crate::wire::{Fields, Malformed};
 
 pub use again::{resubscribe, with_after_revision, with_credit, without_sequence};
 
-/// Header in which a gateway identifies a client's server stream to hosts. It stays the same when the gateway reopens
-/// the stream.
+/// Request header with an id that the gateway assigns to a client's server stream. The id stays the same when the
+/// gateway reopens the stream, so that hosts can recognise the stream.
 pub const STREAM_HEADER: &str = "conclave-stream";
 
 /// The encoding of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends it to a
-/// request that it resumes, so that a document deleted in the meantime is not recreated. In protobuf, a field's last
-/// value wins.
+/// request that it resumes, so that a document deleted in the meantime is not recreated. The appended field overrides
+/// the client's value, because protobuf keeps a field's last value.
 pub const NO_CREATE: [u8; 2] = [4 << 3, 0];
 
 /// Field numbers of a frame's body. A reply uses the same number as its request.
@@ -36,15 +37,16 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
-    // Only the method frames that are inspected without decoding are listed here. `crate::methods` has all of them.
+    // Field numbers of the few RPC requests that are inspected without decoding the frame. `crate::methods` has the
+    // numbers of all RPCs.
     pub const SEND_ITEMS: u32 = 21;
     pub const ATTACH_PARTICIPANT: u32 = 68;
     pub const DETACH_PARTICIPANT: u32 = 69;
 
     /// First body field number; lower numbers belong to the envelope.
     pub(super) const FIRST: u32 = 10;
-    /// Field numbers of current and future durable requests, which are applied once and whose result is stored until
-    /// acknowledged.
+    /// Field numbers reserved for write requests (durable frames), including future ones. A write is applied once, and
+    /// its result is stored until the client acknowledges the reply.
     pub(super) const DURABLE: std::ops::Range<u32> = 20..60;
 }
 
@@ -61,7 +63,7 @@ pub struct ClientEnvelope<'a> {
     pub sequence: u64,
     pub acknowledged: u64,
     pub subscription: u64,
-    /// None for a bare acknowledgement.
+    /// `None` for a frame that only acknowledges replies.
     pub body: Option<Body<'a>>,
 }
 
@@ -72,7 +74,8 @@ impl<'a> ClientEnvelope<'a> {
         Ok(ClientEnvelope { sequence, acknowledged, subscription, body })
     }
 
-    /// True if the frame is a request that is applied once and acknowledged. Any other frame is safe to resend.
+    /// True if the frame is a write, which must be applied only once and whose reply the client acknowledges. Any other
+    /// frame is safe to resend.
     pub fn is_durable(&self) -> bool {
         self.body.is_some_and(|body| body::DURABLE.contains(&body.field))
     }
@@ -209,7 +212,8 @@ mod tests {
 
     /// An unknown varint field (number 9), as a later version might send.
     const UNKNOWN_FIELD: [u8; 2] = [0x48, 0x07];
-    /// An unknown varint field for `Subscribe`. It uses number 15, because `Subscribe` already has a field 9.
+    /// An unknown varint field (number 15) for `Subscribe`. `UNKNOWN_FIELD` cannot be used there, because `Subscribe`
+    /// defines field 9.
     const UNKNOWN_SUBSCRIBE_FIELD: [u8; 2] = [0x78, 0x07];
 
     fn frame_of(body: client_frame::Body) -> v1::ClientFrame {
@@ -396,7 +400,7 @@ mod tests {
 
     #[test]
     fn frame_with_an_unknown_body_is_accepted() {
-        // Field 59, three bytes.
+        // A frame with sequence 5 and a three-byte body in field 59, which this version does not define.
         let seen = ClientEnvelope::peek(&[0x08, 0x05, 0xda, 0x03, 0x03, 1, 2, 3]).expect("a frame");
         assert_eq!(seen.sequence, 5);
         assert_eq!(seen.body, Some(Body { field: 59, message: &[1, 2, 3] }));

@@ -48,7 +48,8 @@ impl EncodedEvent {
         lane: v1::Lane,
         to: &[String],
     ) -> Self {
-        // Concatenated protobuf fields form one message, so the extra fields are appended to the sender's bytes.
+        // Append the fields that `Message` has in addition to the sender's `NewMessage`. Protobuf parses the
+        // concatenated bytes as one message.
         let added = v1::Message { lane: lane.into(), to: to.to_vec(), ..Default::default() };
         let kind = Kind { field: MESSAGE, len: sent.len() + added.encoded_len() };
         encoded(revision, Some(time), participant, kind, |bytes| {
@@ -57,8 +58,8 @@ impl EncodedEvent {
         })
     }
 
-    /// Encodes a `DocumentUpdate` event with a whole update, copying it once. `state` is true if the update brings the
-    /// document up to the event's revision, and false for a single pushed update.
+    /// Encodes a `DocumentUpdate` event with a whole update, copying it once. `state` is true for a catch-up update,
+    /// which brings the client's copy up to the event's revision. It is false for a single update that a client pushed.
     pub fn document_update(
         revision: u64,
         time: Timestamp,
@@ -119,7 +120,7 @@ impl UpdatePart<'_> {
     }
 }
 
-/// The kind of an event: its field and the length of its message.
+/// The `kind` oneof of an event: the number of the field that is set, and the length of its encoded message.
 #[derive(Clone, Copy)]
 struct Kind {
     field: u32,
@@ -153,7 +154,8 @@ fn encoded(
     EncodedEvent(bytes.into())
 }
 
-/// Returns the encoded size of a nested message with its key and length, which are written even if it is empty.
+/// Returns the encoded size of a nested message, including its field key and length prefix. Key and prefix are written
+/// even for an empty message.
 fn message_len(field: u32, len: usize) -> usize {
     key_len(field) + encoded_len_varint(len as u64) + len
 }
@@ -216,7 +218,8 @@ impl EventBatch {
 
     /// Returns the number of events without decoding them.
     pub fn count(&self) -> usize {
-        // Each chunk holds exactly one event, whether it was pushed or decoded.
+        // `chunks` always has one element per event, both in a batch that was built locally and in one that was
+        // decoded.
         self.chunks.len()
     }
 

@@ -49,8 +49,9 @@ impl PlainSend {
     }
 }
 
-/// True if an item has only a body and optionally a non-JSON content type. The size limit applies to the whole
-/// encoding, because a field may be repeated and every copy would be stored.
+/// True if an item has only a body and optionally a non-JSON content type, and is within the size limit. The limit is
+/// checked against the whole encoding, not just the body. Otherwise a sender could repeat the body field, and every
+/// copy would be stored.
 fn is_plain(item: &[u8]) -> bool {
     let has_room = item.len() <= MAX_ITEM_BYTES;
     has_room
@@ -136,7 +137,8 @@ pub(crate) fn at_most(field: &str, limit: usize, actual: usize) -> Result<(), Ap
     check(actual, limit, || field.to_owned())
 }
 
-/// Returns TOO_LARGE if `actual` exceeds `limit`. `field` is called only in that case.
+/// Returns TOO_LARGE if `actual` exceeds `limit`. The closure `field` builds the field name for that error, and is not
+/// called otherwise.
 pub fn check(actual: usize, limit: usize, field: impl FnOnce() -> String) -> Result<(), ApiError> {
     if actual > limit { Err(ApiError::too_large(&field(), limit, actual)) } else { Ok(()) }
 }
@@ -201,7 +203,8 @@ mod tests {
         assert_eq!((read(vec![]), read(vec![plain.clone(); MAX_BATCH_ITEMS + 1])), (None, None));
         assert!(read(vec![plain; MAX_BATCH_ITEMS]).is_some());
 
-        // Generated code keeps only the last of two bodies, whereas the fast path would store both.
+        // An item that repeats its body field must not take the fast path if the two bodies together exceed the limit.
+        // Generated code keeps only the last body, but the fast path would store both.
         let half = item(vec![0; MAX_ITEM_BYTES / 2 + 1]).encode_to_vec();
         assert!(is_plain(&half) && !is_plain(&[&half[..], &half].concat()));
     }

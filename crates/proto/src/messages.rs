@@ -81,7 +81,8 @@ pub fn encode_given_message(message: Option<&v1::NewMessage>) -> Result<Bytes, A
     encode_message(message.ok_or_else(missing)?)
 }
 
-/// Rejects a repeated message field. Generated code would merge the two, but only one slice can be forwarded.
+/// Stores `found` in `message`, and fails if the request already had a message field. Generated code would merge two
+/// such fields, but this parser forwards the message as one slice of the request.
 fn only<'a>(message: &mut Option<&'a [u8]>, found: &'a [u8]) -> Result<(), Malformed> {
     match message.replace(found) {
         None => Ok(()),

@@ -22,7 +22,8 @@ pub struct Method {
     pub resume: Resume,
     /// The feature level that introduced the method.
     pub feature_level: FeatureLevel,
-    /// Field numbers of the request id and the at-most-once flag, for a gateway that does not decode the request.
+    /// Field numbers of the request id and the at-most-once flag. A gateway uses them to read these fields without
+    /// decoding the whole request.
     pub request_id_field: Option<u32>,
     pub at_most_once_field: Option<u32>,
     /// The method's field number in client and server frames; `None` if it is not available in sessions.

@@ -24,7 +24,8 @@ fn head<const N: usize>(titles: [&str; N]) -> String {
 
 /// Fails if the page in `docs/` differs from `page`. `CONCLAVE_REWRITE=1` overwrites the file instead.
 fn compare(name: &str, page: &str) {
-    // Read at run time: with a shared target folder, another checkout may have compiled this test.
+    // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
+    // into this test could point to another checkout.
     let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/../../docs/" + name;
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {
         std::fs::write(&path, page).expect("the page can be written");

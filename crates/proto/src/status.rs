@@ -92,7 +92,8 @@ impl From<ApiError> for pb::Status {
 pub fn frame_status(status: &Status) -> pb::Status {
     use prost::Message;
 
-    // A status built here has an encoded google.rpc.Status as its details; a status built by tonic has none.
+    // Keep the error details, if any. A status from this module holds them in an encoded google.rpc.Status; a status
+    // created by tonic itself has none.
     let details = pb::Status::decode(status.details()).map(|whole| whole.details).unwrap_or_default();
     pb::Status { code: status.code() as i32, message: status.message().to_owned(), details }
 }

@@ -31,7 +31,7 @@ pub fn ms_of_duration(duration: &prost_types::Duration) -> Option<u64> {
 }
 
 fn split(ms: u64) -> (i64, i32) {
-    // The remainder is below 1,000, so in nanoseconds it stays below 2^30.
+    // The remainder is below 1,000 ms. In nanoseconds that is below 2^30, so it fits in an `i32`.
     ((ms / MS_PER_SECOND) as i64, (ms % MS_PER_SECOND) as i32 * NANOS_PER_MS)
 }
 

@@ -59,7 +59,8 @@ pub fn item_options(
     Ok((options != ItemOptions::default()).then_some(options))
 }
 
-/// Converts a delivered item to its public API message, without copying the body. `clock` is the current applied clock.
+/// Converts a delivered item to its public API message, without copying the body. `clock` is the shard's current time,
+/// from which the remaining lease is computed.
 pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, Malformed> {
     let sent = v1::NewItem::decode(item.item).map_err(|_| Malformed("a stored item is not readable"))?;
     Ok(v1::Delivery {

@@ -1,10 +1,10 @@
 //! Encodes and decodes the payload of a log entry: a time stamp and commands, in the format of
 //! `proto/conclave/internal/v1/log.proto`.
 //!
-//! Frequent operations are the hot path of every write, on the leader and on every follower, so their codec is written
-//! by hand: [`encode_batch`] copies each payload once, and [`decode_batch`] copies none. Names that a session repeats
-//! are written once, which saves a third of an entry of small sends. The tests compare the codec with the generated
-//! types of `log.proto`.
+//! Frequent operations have a hand-written codec, because it runs for every write on the leader and on every follower.
+//! [`encode_batch`] copies each payload once, and [`decode_batch`] copies none. Names that several commands of a
+//! session share are written once per entry. This makes an entry of small queue sends a third smaller. The tests
+//! compare the codec with the generated types of `log.proto`.
 //!
 //! [Rare operations](rare) are encoded with the generated types.
 

@@ -32,15 +32,15 @@ pub struct RequiredClock {
 pub struct UpdateClocks {
     /// One non-empty range per client, sorted by client.
     pub added: Vec<AddedClocks>,
-    /// At most one dependency per client, sorted by client. Omits those covered by the update's own ranges, whose
-    /// `from` is an implicit dependency.
+    /// Clocks that the document must already hold: at most one per client, sorted by client. Each range in `added`
+    /// implicitly requires its `from` clock, so dependencies that those ranges cover are omitted.
     pub required: Vec<RequiredClock>,
-    /// True if the update deletes something. Clocks do not reflect deletions, so such an update is kept even if it adds
-    /// nothing.
+    /// True if the update deletes something. Deletions do not advance Yjs clocks, so clocks cannot tell whether the
+    /// document already has them. Such an update is therefore kept even if it adds nothing.
     pub deletes: bool,
 }
 
-/// A state vector: the clock up to which each client is known.
+/// A Yjs state vector: for each client, the clock up to which a document holds that client's changes.
 pub type Clocks = std::collections::BTreeMap<YjsClient, u64>;
 
 /// Result of comparing an update's clocks with a document's.
@@ -50,7 +50,8 @@ pub enum Fit {
     New,
     /// The document already holds the whole update.
     Known,
-    /// The update cannot be applied: a dependency is missing, or it only partly overlaps the document's clocks.
+    /// The update cannot be applied: the document lacks an update that it depends on, or already holds only a part of
+    /// one of its clock ranges.
     Gap,
 }
 

@@ -53,12 +53,13 @@ pub struct RoomUid {
     pub number: RoomNumber,
 }
 
-/// Numbers the successive streams of a session. Each Welcome issues the next number, and streams with a lower one are
-/// fenced off.
+/// Numbers the successive streams of a session. Each new stream gets the next number when the host accepts it. From
+/// then on, frames from streams with a lower number are rejected.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttachmentNumber(pub u64);
 
-/// One delivery of one item: the fencing token of its acknowledgement.
+/// Identifies one delivery of one item. An acknowledgement must name it, so a late acknowledgement cannot affect a
+/// newer delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeliveryId {
     /// Position of the item in its queue, from 1.

@@ -11,7 +11,8 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// The level of version 0.1.0.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
-    /// The highest level that this version supports. It is not released yet, so new features may still be added to it.
+    /// The highest level that this version supports. No release has this level yet, so new features may still be added
+    /// to it.
     pub const LATEST: FeatureLevel = FeatureLevel(2);
 }
 

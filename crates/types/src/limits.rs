@@ -5,29 +5,30 @@
 pub const SLOTS: u16 = 16_384;
 /// Maximum number of shards in a cluster (a power of two).
 pub const MAX_SHARDS: u16 = 4_096;
-/// Maximum size of one session frame: the largest update plus its envelope.
+/// Maximum size of one session frame: the largest document update plus room for the frame's other fields.
 ///
-/// A frame shares a log entry with up to [`MAX_BATCH_BYTES`] of other commands, and hosts accept 4 MiB of entries from
-/// each other.
+/// The frame must fit into a log entry together with up to [`MAX_BATCH_BYTES`] of other commands. Hosts accept at most
+/// 4 MiB of log entries from each other at once.
 pub const MAX_FRAME_BYTES: usize = MAX_UPDATE_BYTES + (64 << 10);
 /// Maximum size of one unary request.
 pub const MAX_UNARY_BYTES: usize = 4 << 20;
 /// Maximum size of a queue item's body.
 pub const MAX_ITEM_BYTES: usize = 256 << 10;
-/// Maximum number of items or deliveries in one send, acknowledgement or receive. This keeps the result small enough to
-/// store for retries.
+/// Maximum number of items or deliveries in one send, acknowledgement or receive. The result of each call is stored to
+/// answer retries, and this limit keeps it small.
 pub const MAX_BATCH_ITEMS: usize = 128;
-/// Maximum number of durable frames in a session whose replies the client has not acknowledged.
+/// Maximum number of write frames in a session whose replies the client has not acknowledged.
 pub const MAX_UNACKNOWLEDGED_FRAMES: usize = 1_024;
 /// Maximum total size of a session's unacknowledged frames. A larger frame is allowed if no other is in flight.
 pub const MAX_UNACKNOWLEDGED_BYTES: usize = 1 << 20;
-/// Time for which an idle session's record is kept after its last durable frame.
+/// Time for which an idle session can still be resumed, counted from its last write.
 pub const SESSION_EXPIRY_MS: u64 = 10 * 60 * 1_000;
 /// Time for which a unary request's result is stored for retries with the same `request_id`.
 pub const REQUEST_ID_EXPIRY_MS: u64 = 10 * 60 * 1_000;
 /// Maximum length of a `request_id`.
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
-/// Time for which an acknowledged delivery is remembered, to distinguish a repeated acknowledgement from a stale one.
+/// Time for which an acknowledged delivery is remembered. This distinguishes a repeated acknowledgement from one that
+/// came too late.
 pub const ACK_RETENTION_MS: u64 = 10 * 60 * 1_000;
 /// Lease duration of a delivery if the receiver does not specify one.
 pub const DEFAULT_LEASE_MS: u64 = 30_000;
@@ -35,14 +36,14 @@ pub const DEFAULT_LEASE_MS: u64 = 30_000;
 pub const LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
 /// Longest wait of one receive.
 pub const MAX_RECEIVE_WAIT_MS: u64 = 60_000;
-/// Default and allowed range for the number of a queue's deliveries that may be leased at once. The check for expired
-/// leases scans all of them.
+/// Default and allowed range for the number of a queue's deliveries that may be leased at once. The number is limited
+/// because the check for expired leases scans all leased deliveries.
 pub const DEFAULT_MAX_IN_FLIGHT: u32 = 1_000;
 pub const MAX_IN_FLIGHT_RANGE: std::ops::RangeInclusive<u32> = 1..=10_000;
 /// Default and maximum for the number of deliveries after which an item is dead-lettered.
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 10;
 pub const MAX_MAX_ATTEMPTS: u32 = 1_000;
-/// Default and maximum for a queue's longest backoff after a failed delivery.
+/// Default and highest allowed value of the queue setting `max_backoff`, which caps the delay after a failed delivery.
 pub const DEFAULT_MAX_BACKOFF_MS: u64 = 60_000;
 pub const MAX_BACKOFF_MS: u64 = 12 * 60 * 60 * 1_000;
 /// Default and maximum for the time that a queue remembers message ids for deduplication.
@@ -86,16 +87,16 @@ pub const MAX_UPDATE_BYTES: usize = 3 << 20;
 pub const UPDATE_PART_BYTES: usize = 512 << 10;
 /// Maximum stored size of a document's updates. The whole document is sent to each client that opens it.
 pub const MAX_DOCUMENT_BYTES: u64 = 32 << 20;
-/// Time for which a room recognises copies of a deleted or renamed document. It must outlast a sleeping laptop that
-/// still holds a copy.
+/// Time for which a room recognises a client's copy of a deleted or renamed document. It must be long, because a laptop
+/// may wake from a long sleep and push its old copy.
 pub const FORMER_DOCUMENT_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// Maximum size of a document's JSON in one response. gRPC clients accept 4 MiB messages by default, of which 64 KiB
 /// are reserved for the rest of the message.
 pub const MAX_JSON_BYTES: usize = MAX_UNARY_BYTES - (64 << 10);
-/// Maximum number of documents in a room; each needs a stored header.
+/// Maximum number of documents in a room. Each document needs a metadata record in storage.
 pub const MAX_DOCUMENTS_PER_ROOM: u32 = 10_000;
-/// Maximum number of queues in a room; queues are listed in pages, and each needs a stored header. Dead-letter queues
-/// that are created automatically under their default names do not count.
+/// Maximum number of queues in a room. Each queue needs a metadata record in storage, and queues are listed in pages.
+/// Dead-letter queues that are created automatically under their default names do not count.
 pub const MAX_QUEUES_PER_ROOM: u32 = 10_000;
 /// Maximum number of user-saved versions of a document. Automatic versions are counted separately and deleted
 /// automatically.

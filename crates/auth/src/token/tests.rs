@@ -129,7 +129,7 @@ fn exp_claim_is_required_and_nbf_claim_is_enforced() {
 
 #[test]
 fn times_may_have_a_fraction() {
-    // Python's `time.time() + 60` produces a fractional value like this.
+    // An expiry time with a fraction of a second, as Python's `time.time() + 60` produces, must be accepted.
     let mut claims = changed("exp", json!(1_700_000_060.25));
     claims["nbf"] = json!(1_699_999_999.75);
     let token = hs256(&claims);
@@ -147,7 +147,7 @@ fn a_version_of_any_kind_is_accepted() {
     }
 }
 
-/// A key lookup with the same keys and a configured audience.
+/// A key lookup that returns the usual test keys and expects the audience "conclave".
 struct NamedCluster;
 
 impl KeyLookup for NamedCluster {
@@ -186,7 +186,8 @@ fn another_algorithm_is_refused() {
         assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid), "{algorithm:?}");
     }
     let [header, body, signature] = parts(&hs256(&claims));
-    // {"alg":"none"} in three spellings, with and without a signature.
+    // Tokens with the header {"alg":"none"} must be rejected. Try three spellings of that header, each with and without
+    // a signature.
     for none in ["eyJhbGciOiJub25lIn0", "eyJhbGciOiJOb25lIn0", "eyJ0eXAiOiJKV1QiLCJhbGciOiJub25lIn0"] {
         for token in [format!("{none}.{body}."), format!("{none}.{body}.{signature}"), format!("{none}.{body}")] {
             assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid));
@@ -206,7 +207,8 @@ fn token_signed_with_another_projects_key_is_rejected() {
     let mut claims = plain_claims();
     claims.as_object_mut().expect("an object").remove("kid");
     assert_eq!(verify(&sign(&other, &claims, &[2; 32]), &keys(), NOW), Err(TokenError::Invalid));
-    // The header and the claims name different keys. The header's key matches the signature.
+    // A token whose header and claims name different keys is rejected, even though it is correctly signed with the
+    // header's key.
     let header = Header { kid: Some("first".into()), ..Header::new(Algorithm::HS256) };
     let token = sign(&header, &changed("kid", json!("other")), &[1; 32]);
     assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid));

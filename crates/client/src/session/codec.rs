@@ -1,8 +1,8 @@
 //! Encodes and decodes session frames for tonic.
 //!
-//! A frame's body is encoded once, when the caller submits it. `sequence` and `acknowledged` are prepended each time
-//! the frame is sent, because `acknowledged` keeps advancing. This works because concatenated protobuf fields form one
-//! message.
+//! A frame's body is encoded once, when the caller submits it. The fields `sequence` and `acknowledged` are encoded
+//! each time the frame is sent, because `acknowledged` may have grown in the meantime. They are simply written in front
+//! of the body: protobuf parses concatenated fields as one message.
 
 use bytes::BufMut;
 use conclave_proto::v1::ServerFrame;
@@ -13,16 +13,16 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 
 use super::window::Outgoing;
 
-/// Initial buffer size and yield threshold. Many small frames share one buffer, which starts small because there may be
-/// many idle sessions.
+/// Initial size of tonic's encode buffer, and the size at which tonic passes the buffer to the connection. Many small
+/// frames share one buffer. It starts small to save memory when there are many idle sessions.
 const BUFFERS: (usize, usize) = (2 << 10, 32 << 10);
 
 /// An item for the stream's encoder.
 #[derive(Debug)]
 pub enum Sent {
     Frame(Outgoing),
-    /// Resets this stream, because the session continues on another one. A clean end would mean that the client is
-    /// leaving.
+    /// Resets this stream, because the session continues on another one. The stream must not end cleanly, since the
+    /// server would take that to mean that the client is leaving the room.
     Abandoned,
 }
 

@@ -154,8 +154,8 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     }
 }
 
-/// Pauses reading until a full subscription has room, its reader is dropped, or the session is closing. Pings continue
-/// meanwhile, because a slow client is still alive.
+/// Stops reading the stream until the full subscription buffer has room, its reader is dropped, or the session is
+/// closing. Keeps sending pings meanwhile, so that the server does not take a slow client for a dead one.
 async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
     let taken = overflow.reader.send(overflow.told);
     let closing = shared.until_closing();
@@ -168,7 +168,8 @@ async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Keepal
             _ = pulse.ticks.tick() => shared.ping(),
         }
     }
-    // The stream was not read during the wait, so that time does not count as silence.
+    // No frame could be received while reading was paused. Restart the silence timeout, so that the pause is not
+    // mistaken for a lost stream.
     pulse.heard = Instant::now();
 }
 

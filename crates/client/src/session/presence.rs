@@ -8,7 +8,7 @@ use conclave_proto::v1::{AttachParticipantResponse, ErrorReason};
 
 use crate::ClientError;
 
-/// Number of pings per lease period, so that two may be lost.
+/// Number of pings sent within one lease duration. With three, the participant's lease survives two lost pings.
 const PINGS_PER_LEASE: u32 = 3;
 
 #[derive(Debug, Default)]
@@ -43,8 +43,11 @@ impl Presence {
         self.changes += 1;
     }
 
-    /// Handles the reply to an attach or detach. If an attach failed, returns the last successful attach frame for
-    /// resending, because the failed frame may have been sent in its place after a reconnect.
+    /// Handles the reply to an attach or detach frame.
+    ///
+    /// If an attach failed, returns the last successful attach frame, which the caller must resend. This is needed
+    /// after a reconnect: the new gateway may have received only the failed frame, and would then not know the
+    /// participant.
     pub fn answered(&mut self, change: Change, result: &Result<Response, ClientError>) -> Option<Bytes> {
         self.changes -= 1;
         match (change, result) {

@@ -3,9 +3,14 @@
 //! The encoder takes frames out ([`FrameStream`], polled by the connection), and the driver puts replies and events in.
 //! The lock is held only briefly and never across an await.
 //!
-//! A new stream sends, in this order: the participant and the subscriptions, which the gateway may not know; the
-//! unanswered frames of earlier streams; then new frames. A reply therefore follows the events that preceded it, even
-//! after a reconnect.
+//! A new stream sends frames in this order:
+//!
+//! 1. the frames that restore the participant and the subscriptions, which the gateway may not know;
+//! 2. the unanswered frames of earlier streams;
+//! 3. new frames.
+//!
+//! Restoring the subscriptions first ensures that, even after a reconnect, a reply arrives after the events that
+//! happened before it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -29,10 +34,10 @@ use super::window::{FrameClass, Outgoing, Window, WindowLimits};
 use super::{ReplySender, refuse};
 use crate::ClientError;
 
-/// Interval between pings, unless a participant's lease needs a shorter one.
+/// Interval between pings. A shorter interval is used if the participant's lease would otherwise expire.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The channel for a frame's reply, and the reply's effect on the session state.
+/// A frame's pending reply: the channel to the caller, and what the reply will change in the session's state.
 #[derive(Debug)]
 pub struct Waiting {
     pub reply: ReplySender,
@@ -41,18 +46,19 @@ pub struct Waiting {
 
 #[derive(Debug)]
 pub enum Purpose {
-    /// The reply only goes to the caller.
+    /// The reply is passed to the caller and changes nothing in the session's state.
     Ask,
-    /// The reply starts the subscription with this number.
+    /// The reply confirms the subscription with this number.
     Subscribe(u64),
-    /// The reply changes the session's participant.
+    /// The reply confirms that the session's participant was attached or detached.
     Present(Change),
 }
 
 #[derive(Debug)]
 pub struct Shared {
     state: Mutex<State>,
-    /// Notified when the window may have room, the session is closing or has ended, or its participant is lost.
+    /// Notified when the send window may have room, when the session is closing or has ended, and when its participant
+    /// could not be reattached.
     changed: Notify,
 }
 
@@ -64,8 +70,8 @@ struct State {
     presence: Presence,
     /// The ping waiting to be sent, if any.
     ping: Option<Outgoing>,
-    /// Queue of frames that expect no reply. It holds about one frame per subscription and participant, plus one to end
-    /// each.
+    /// Queue of frames that expect no reply. It stays small: about one frame to restore each subscription and the
+    /// participant, and one to end each of them.
     control_frames: VecDeque<Bytes>,
     /// Number of the stream that may send frames; older streams are obsolete. `None` while disconnected.
     stream: Option<u64>,
@@ -135,7 +141,8 @@ impl Shared {
     /// Ends a subscription whose reader was dropped.
     pub fn unsubscribe(&self, number: u64) {
         let mut state = self.state.lock();
-        // Before Welcome, no Unsubscribe is needed: the new stream will not resubscribe.
+        // While the session is reconnecting, no Unsubscribe frame is needed: the new stream just does not restore this
+        // subscription.
         if let Some(frame) = state.subscriptions.abandon(number).filter(|_| state.stream.is_some()) {
             state.control_frames.push_back(frame);
             wake(state);
@@ -144,7 +151,8 @@ impl Shared {
 
     pub fn credit(&self, number: u64, events: u32) {
         let mut state = self.state.lock();
-        // Before Welcome, no Credit frame is needed: the credit is sent with the resubscription.
+        // While the session is reconnecting, no Credit frame is needed: the Subscribe frame that restores the
+        // subscription will include the credit.
         if let Some(frame) = state.subscriptions.credit(number, events).filter(|_| state.stream.is_some()) {
             state.control_frames.push_back(frame);
             wake(state);
@@ -199,7 +207,8 @@ impl Shared {
 
 /// Methods used by the driver task.
 impl Shared {
-    /// Starts a new stream. Unanswered frames are requeued, and held back until Welcome arrives.
+    /// Starts a new stream. Frames without a reply are queued again, and are sent once the server's Welcome frame
+    /// arrives.
     pub fn begin(self: &Arc<Self>, room: &str) -> FrameStream {
         let mut state = self.state.lock();
         state.streams += 1;
@@ -257,7 +266,8 @@ impl Shared {
             state.control_frames.extend(aside);
             waiting.reply
         });
-        // A reply may open the window, or be the last that a closing session waits for.
+        // Wake the encoder: this reply may have made room in the send window, or may be the last one that a closing
+        // session waits for.
         wake(state);
         self.changed.notify_waiters();
         if let Some(reply) = reply {
@@ -281,7 +291,7 @@ impl Shared {
         self.state.lock().presence.pulse().map_or(PING_INTERVAL, |pulse| pulse.min(PING_INTERVAL))
     }
 
-    /// Queues a ping, which also carries the latest `acknowledged` value.
+    /// Queues a ping. Like any frame, the ping also tells the cluster which replies the client has received.
     pub fn ping(&self) {
         let mut state = self.state.lock();
         let acknowledged = state.window.acknowledged();
@@ -299,7 +309,8 @@ impl Shared {
         state.closing && state.window.is_idle()
     }
 
-    /// Ends the session and resets its stream. A clean end of the stream would detach the participant immediately.
+    /// Ends the session and resets its stream. The stream is not ended cleanly, because that would make the server
+    /// remove the participant from the room immediately.
     pub fn abort_stream(&self) {
         self.state.lock().streams += 1;
         self.finish(ClientError::closed());
@@ -315,7 +326,8 @@ impl Shared {
         wake(state);
         self.changed.notify_waiters();
         for (waiting, may_count) in abandoned {
-            // The outcome is unknown even after a permanent error, because an earlier host may have applied the frame.
+            // A write that was already sent fails with OUTCOME_UNKNOWN, even if `error` is permanent: a host may have
+            // applied the write before that error occurred.
             refuse(waiting.reply, if may_count { ClientError::outcome_unknown(&error) } else { error.clone() });
         }
     }

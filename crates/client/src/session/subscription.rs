@@ -1,11 +1,11 @@
 //! The subscriptions of a session.
 //!
-//! Each subscription has a bounded buffer. While one is full, the session stops reading its stream, so events and
-//! replies both wait on the host. A task that reads a subscription must therefore not also wait for a reply on the same
-//! session; use separate tasks or separate sessions.
+//! Each subscription has a bounded buffer. While any buffer is full, the session stops reading its stream, so it
+//! receives neither events nor replies. A task that reads a subscription must therefore not also wait for a reply on
+//! the same session: it could wait forever. Use separate tasks or separate sessions.
 //!
-//! Invariant: a subscription's cursor never passes an update that was not put into its buffer, so after a reconnect the
-//! subscription resumes exactly where the reader's updates end.
+//! Invariant: a subscription's cursor (the revision to resume from) only covers updates that were put into its buffer.
+//! After a reconnect, the subscription therefore resumes exactly where the reader's updates end.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use tonic::Code;
 use super::shared::Shared;
 use crate::{ClientError, Update};
 
-/// Number of updates buffered per subscription. Enough to absorb a pause of the reading task at full speed; up to 64
-/// MiB with the largest frames.
+/// Number of updates buffered per subscription. This bridges a short pause of the reading task while events arrive at
+/// full speed. With the largest frames, a full buffer takes 64 MiB.
 const BUFFERED_UPDATES: usize = 64;
 
 /// An update for a subscription, or the error that ends it.
@@ -150,7 +150,8 @@ impl Subscriptions {
         None
     }
 
-    /// Records credit for later resubscriptions, and returns the Credit frame for the current stream.
+    /// Lets a queue consumer hold `events` more deliveries. Remembers the amount for resubscribing after a reconnect,
+    /// and returns the Credit frame to send on the current stream.
     pub fn credit(&mut self, number: u64, events: u32) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         record.request.credit = record.request.credit.saturating_add(events);

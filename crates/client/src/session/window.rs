@@ -1,7 +1,10 @@
 //! A session's send window: frames waiting to be sent, and frames waiting for their reply.
 //!
-//! This module does no I/O. Invariants: frames are sent in sequence order on every stream; a frame is kept until its
-//! reply arrives; `acknowledged` never passes a durable frame without a reply.
+//! This module does no I/O. Its invariants are:
+//!
+//! - Frames are sent in sequence order on every stream.
+//! - A frame is kept until its reply arrives.
+//! - `acknowledged` stays below the sequence number of every write (durable frame) that has no reply yet.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,7 +24,8 @@ pub struct WindowLimits {
     pub bytes: usize,
 }
 
-/// Distinguishes durable frames, which are applied once and acknowledged, from frames that are safe to repeat.
+/// Distinguishes writes (durable frames), which the cluster must apply exactly once, from frames that are safe to
+/// repeat. The client acknowledges only the replies to writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -58,13 +62,15 @@ pub struct Window<R> {
     acknowledged: u64,
     /// The latest `acknowledged` value that was sent to the cluster.
     told: u64,
-    /// Durable frames in sequence order. The first has no reply yet; later ones may have.
+    /// Write frames in sequence order. The first one is still waiting for its reply; later ones may already have
+    /// theirs.
     durable: VecDeque<Pending<R>>,
     transient: BTreeMap<u64, Pending<R>>,
     /// Sequences that have not been sent on the current stream yet.
     unsent: VecDeque<(u64, FrameClass)>,
     unsent_bytes: usize,
-    /// Number and total size of the durable frames that were sent on the current stream or already have their reply.
+    /// Number and total size of the write frames that count against the window's limits: those sent on the current
+    /// stream, and those that were answered but cannot be acknowledged yet.
     in_window: usize,
     in_window_bytes: usize,
     highest_sent: u64,
@@ -123,7 +129,7 @@ impl<R> Window<R> {
         };
         let body = pending.body.clone();
         if class == FrameClass::Durable {
-            // The cluster's byte limit includes each frame's envelope.
+            // The cluster's byte limit also counts each frame's `sequence` and `acknowledged` fields.
             let envelopes = (self.in_window + 1) * ENVELOPE_BYTES;
             let bytes = self.in_window_bytes + body.len() + envelopes;
             let fits = self.in_window < self.limits.frames && bytes <= self.limits.bytes;
@@ -179,12 +185,13 @@ impl<R> Window<R> {
         self.highest_sent
     }
 
-    /// True if a durable frame was sent and has no reply yet.
+    /// True if a write frame was sent and has no reply yet.
     pub fn has_unanswered_durable(&self) -> bool {
         self.durable.iter().any(|frame| frame.reply.is_some() && frame.sequence <= self.highest_sent)
     }
 
-    /// Returns `acknowledged` and marks it as sent, or `None` if it has not advanced since it was last sent.
+    /// Returns the sequence number up to which replies can be acknowledged, and records it as sent. Returns `None` if
+    /// that number was already sent.
     pub fn take_unsent_ack(&mut self) -> Option<u64> {
         (self.acknowledged > self.told).then(|| {
             self.told = self.acknowledged;
@@ -201,8 +208,8 @@ impl<R> Window<R> {
         self.durable.is_empty() && self.transient.is_empty()
     }
 
-    /// Drops all frames. Returns each reply handle with a flag that is true if the frame may have been applied, because
-    /// it is durable and was sent.
+    /// Drops all frames. Returns the reply handle of each unanswered frame, with a flag that is true if the cluster may
+    /// have applied the frame. That is the case for a write that was already sent.
     pub fn abandon(&mut self) -> Vec<(R, bool)> {
         self.unsent.clear();
         self.unsent_bytes = 0;
@@ -213,8 +220,8 @@ impl<R> Window<R> {
         durable.chain(transient).filter_map(|(reply, may_count)| Some((reply?, may_count))).collect()
     }
 
-    /// Finds a durable frame's index. Durable sequences are consecutive except for transient frames, so a direct offset
-    /// usually works.
+    /// Finds a frame's index in `durable`. Sequence numbers there are consecutive unless other kinds of frames were
+    /// sent in between. So this first tries the offset from the first frame, and then falls back to binary search.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.durable.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

@@ -85,7 +85,7 @@ impl QueueService for Service {
         state.cut_writes = state.cut_writes.saturating_sub(1);
         drop(state);
         self.cluster.seen.send_modify(|seen| seen.unary_writes += 1);
-        // A status without a Conclave error reason looks like a broken connection to the caller.
+        // Simulate a broken connection: the caller treats a status without a Conclave error reason as one.
         if cut { Err(Status::unavailable("connection reset")) } else { Ok(Response::new(response)) }
     }
 

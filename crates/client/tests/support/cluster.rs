@@ -118,7 +118,7 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.farewells += 1);
     }
 
-    /// Simulates every session being resumed on another stream.
+    /// Simulates that every session was resumed on another stream, which supersedes its current stream.
     pub fn attach_elsewhere(&self) {
         for record in self.state.lock().sessions.values_mut() {
             record.attachment += 1;

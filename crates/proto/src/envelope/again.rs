@@ -10,7 +10,8 @@ use crate::wire::{Fields, Malformed};
 /// Field number of `ClientFrame.sequence`.
 const SEQUENCE: u32 = 1;
 
-/// Returns a client's frame with sequence 0, for replay by a gateway. Such a frame gets a reply only if it fails.
+/// Returns a client's frame with its sequence number set to 0, so that a gateway can replay it. The host replies to a
+/// frame with sequence 0 only if the frame fails.
 pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut again = Vec::with_capacity(frame.len());
     let mut fields = Fields::of(frame);
@@ -25,8 +26,8 @@ pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// Returns a client's `Subscribe` frame with sequence 0, resuming after `after_revision`; 0 keeps the frame's own
-/// revision.
+/// Rewrites a client's `Subscribe` frame for replay: sets its sequence number to 0 and makes it resume after
+/// `after_revision`. If `after_revision` is 0, the revision in the frame is kept.
 pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let again = without_sequence(frame)?;
@@ -40,7 +41,7 @@ pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malform
 const CREDIT_EVENTS: u32 = 1;
 const CREDIT: u32 = 9;
 
-/// Returns a client's `Subscribe` frame with the events of a `Credit` frame added to its credit.
+/// Returns a client's `Subscribe` frame with its `credit` field increased by the `events` value of a `Credit` message.
 pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let number = |message: &[u8], wanted: u32| -> Result<u64, Malformed> {
@@ -54,7 +55,8 @@ pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
         }
         Ok(number)
     };
-    // Saturate at 32 bits, which is already more than any window.
+    // `Subscribe.credit` is a 32-bit field, so cap the sum. The cap loses nothing, because a consumer's window is far
+    // smaller.
     let events = number(subscribe, CREDIT)?.saturating_add(number(credit, CREDIT_EVENTS)?).min(u32::MAX.into());
     // Replace the old credit field instead of appending, so that repeated credits do not grow the frame.
     let mut changed = Vec::with_capacity(subscribe.len() + key_len(CREDIT) + encoded_len_varint(events));

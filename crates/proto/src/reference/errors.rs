@@ -73,7 +73,8 @@ impl ReasonComment {
     }
 }
 
-/// True if the sentence begins with a status code, the only kind of word that these comments write in capitals.
+/// True if the sentence begins with a gRPC status code. Any first word of more than three capital letters counts as
+/// one, because the comments in `error_reason.proto` begin no other sentence that way.
 fn begins_with_code(sentence: &str) -> bool {
     let word = sentence.split([' ', ';']).next().unwrap_or_default();
     word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')

@@ -17,7 +17,8 @@ impl ApiError {
         ApiError::new(ErrorReason::Malformed, what.to_string())
     }
 
-    /// `rule` is phrased to follow the field's name, for example "must be 1 to 128".
+    /// Error for an invalid request field. `rule` completes a sentence that starts with the field's name, for example
+    /// "must be 1 to 128".
     pub fn field_invalid(field: &str, rule: &str) -> Self {
         ApiError::new(ErrorReason::FieldInvalid, format!("{field} {rule}")).with("field", field).with("rule", rule)
     }
@@ -32,7 +33,7 @@ impl ApiError {
         ApiError::new(ErrorReason::TooLarge, message).with("field", field).with("limit", limit).with("actual", actual)
     }
 
-    /// A whole frame or request is over its limit.
+    /// Error for a whole frame or request that exceeds its size limit.
     pub fn request_too_large(what: &str, limit_bytes: usize, actual_bytes: usize) -> Self {
         ApiError { code: Code::ResourceExhausted, ..ApiError::too_large(what, limit_bytes, actual_bytes) }
     }
@@ -49,7 +50,8 @@ impl ApiError {
         ApiError::new(ErrorReason::TokenExpired, "the token has expired: ask for a new one")
     }
 
-    /// `needs` is the missing scope as the method's documentation writes it, for example `queues.send`.
+    /// Error for a token that lacks a permission. `needs` is the missing scope as the method's documentation writes it,
+    /// for example `queues.send`.
     pub fn scope_missing(needs: &str) -> Self {
         ApiError::new(ErrorReason::ScopeMissing, format!("the token does not allow this: it needs {needs}"))
             .with("needs", needs)
@@ -83,7 +85,7 @@ impl ApiError {
         ApiError::new(ErrorReason::SubscriptionLimit, message).with("limit", MAX_SUBSCRIPTIONS)
     }
 
-    /// `revision` is the room's current revision.
+    /// Error for an `after_revision` that is higher than `revision`, the room's current revision.
     pub fn cursor_ahead(after_revision: u64, revision: u64) -> Self {
         let message = format!("after_revision {after_revision} is beyond the room's revision {revision}");
         ApiError::new(ErrorReason::CursorAhead, message)
@@ -112,7 +114,7 @@ impl ApiError {
         ApiError::new(ErrorReason::DocumentLimit, "the room holds as many documents as it may")
     }
 
-    /// `limit` and `actual` are in bytes; `actual` is the size that the document would reach.
+    /// Error for an update that would grow a document to `actual` bytes, above its limit of `limit` bytes.
     pub fn document_too_large(limit: u64, actual: u64) -> Self {
         let message = format!("the document would be over its limit of {limit} bytes: {actual}");
         ApiError::new(ErrorReason::DocumentTooLarge, message).with("limit", limit).with("actual", actual)
@@ -123,19 +125,20 @@ impl ApiError {
         ApiError::new(ErrorReason::NeedSync, message)
     }
 
-    /// `rule` is phrased to follow the field's name, as in [`ApiError::field_invalid`].
+    /// Error for an invalid Yjs payload. `rule` completes a sentence that starts with the field's name, as in
+    /// [`ApiError::field_invalid`].
     pub fn update_invalid(field: &str, rule: &str) -> Self {
         ApiError::new(ErrorReason::UpdateInvalid, format!("{field} {rule}")).with("field", field).with("rule", rule)
     }
 
-    /// `operation` is the number of the patch's operation, from 0.
+    /// Error for a failed `test` operation of a JSON Patch. `operation` is its index in the patch, from 0.
     pub fn patch_test_failed(operation: usize) -> Self {
         let field = format!("operations[{operation}]");
         ApiError::new(ErrorReason::PatchTestFailed, format!("the test of {field} found another value"))
             .with("field", field)
     }
 
-    /// `participant` is the name or uid that was asked for.
+    /// Error for a participant that is not in the room. `participant` is the requested name or uid.
     pub fn participant_not_found(participant: &str) -> Self {
         ApiError::new(ErrorReason::ParticipantNotFound, format!("{participant} is not attached to the room"))
             .with("participant", participant)
@@ -151,7 +154,7 @@ impl ApiError {
         ApiError::new(ErrorReason::ParticipantLimit, message).with("limit", MAX_PARTICIPANTS)
     }
 
-    /// `leader` is the leader's address if it is known.
+    /// Error for a request to a host that does not lead the shard. `leader` is the leader's address, if known.
     pub fn not_leader(leader: Option<&str>, term: u64) -> Self {
         let error = ApiError::new(ErrorReason::NotLeader, "this host does not lead the shard").with("term", term);
         match leader {
@@ -186,7 +189,8 @@ impl ApiError {
         ApiError::new(ErrorReason::Unimplemented, format!("{what} is not served by this version"))
     }
 
-    /// `old_hosts` are the addresses of hosts that are not known to understand the method; it may be empty.
+    /// Error for a method that needs a newer version on all hosts. `old_hosts` lists the addresses of hosts that are
+    /// not known to support the method, and may be empty.
     pub fn not_yet_available(method: &Method, old_hosts: &[&str]) -> Self {
         let (name, level, old_hosts) = (method.name, method.feature_level, old_hosts.join(","));
         let mut message = format!("{name} is available once all hosts understand feature level {level}");

@@ -40,7 +40,8 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
         match field? {
             (1, value) => schema = u32_of(value)?,
             (2, value) => time = Timestamp(value.uint()?),
-            // The schema number comes first, so commands of an unknown schema are never decoded.
+            // The encoder writes the schema number before the commands, so it is known by now. Decode commands only if
+            // this version supports that schema.
             (3, value) if level_of(schema).is_some() => decoder.take(value.bytes()?)?,
             (3, _) => break,
             (number, _) => return Err(unknown("Batch", number)),
@@ -205,7 +206,8 @@ impl Decoder<'_> {
         }))
     }
 
-    /// Decodes a run of single-item sends, which uses the same protobuf message as `SendItems`.
+    /// Decodes consecutive single-item sends of one session that were merged into one command. They are encoded with
+    /// the same protobuf message as `SendItems`.
     fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {

@@ -221,8 +221,8 @@ fn retention(out: &mut Vec<u8>, retention: &MessageRetention) {
     });
 }
 
-/// Writes an update's clocks as three consecutive fields (6 to 8 in a push): added clocks, required clocks and the
-/// delete flag.
+/// Writes an update's clocks as three consecutive fields, starting at number `field`: added clocks, required clocks and
+/// the delete flag. In `PushUpdateOperation` these are fields 6 to 8.
 fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     if !clocks.added.is_empty() {
         nested(out, field, added_bytes(clocks), |out| {

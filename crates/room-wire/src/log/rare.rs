@@ -1,7 +1,8 @@
 //! Encodes and decodes rare operations with the generated message types of `log.proto`.
 //!
-//! Generated code skips unknown fields, and a replica that skipped a field would diverge. So the decoder rejects a
-//! message whose known fields do not account for all its bytes.
+//! Generated code silently skips unknown fields. A replica that skipped a field would apply a different command than
+//! its peers and diverge. To detect unknown fields, the decoder checks that the known fields account for all bytes of
+//! the message.
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
@@ -26,8 +27,8 @@ trait Rare: Sized {
 
 macro_rules! rare_operations {
     ($($field:literal => $name:ident,)*) => {
-        /// Expands to a pattern that matches all rare operations, so the compiler reports any operation without a
-        /// codec.
+        /// Expands to a pattern that matches all rare operations. Using it instead of `_` keeps a `match` exhaustive,
+        /// so the compiler reports any operation without a codec.
         macro_rules! any_operation {
             () => { $(Operation::$name(_))|* };
         }

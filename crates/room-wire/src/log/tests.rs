@@ -94,7 +94,7 @@ fn a_send_and_an_advance() -> Vec<Command> {
     ]
 }
 
-/// An entry of [`a_send_and_an_advance`], without its schema.
+/// The expected encoding of [`a_send_and_an_advance`] in hexadecimal, without the leading schema number.
 const SEND_AND_ADVANCE: &str = concat!(
     "1080d095ffbc31",                                 // time
     "1a3e",                                           // a command
@@ -303,7 +303,8 @@ fn encoding_of_stream_events_is_stable() {
 
 #[test]
 fn incomplete_clock_lists_are_rejected() {
-    // Builds and decodes a push to document "a" that has `list` as its packed field number `field`.
+    // Builds and decodes a log entry with an update of document "a". `list` is the packed list of clocks in the field
+    // with the number `field`.
     let push_with = |field: u8, list: &[u8]| {
         let mut push = vec![0x1a, 0x01, b'a', 0x2a, 0x01, b'b', field << 3 | 2, list.len() as u8];
         push.extend_from_slice(list);
@@ -361,7 +362,8 @@ fn an_unknown_operation_or_field_is_refused_not_skipped() {
         entry.extend(command);
         decode_batch(entry.into())
     };
-    // Unknown operations 6 and 2047, and an `Advance` with an unknown field 2.
+    // Decoding must fail for the unknown operation numbers 6 and 2047, and for an `Advance` operation with an unknown
+    // field 2.
     assert_eq!(command_with(&[0x32, 0x00]), Err(DecodeBatchError::UnknownField { message: "Command", field: 6 }));
     assert_eq!(
         command_with(&[0xfa, 0x7f, 0x00]),
@@ -371,7 +373,8 @@ fn an_unknown_operation_or_field_is_refused_not_skipped() {
         command_with(&[0x8a, 0x01, 0x02, 0x10, 0x01]),
         Err(DecodeBatchError::UnknownField { message: "AdvanceOperation", field: 2 })
     );
-    // A `DeleteQueue` for the queue "q" with an unknown field 4, and another with the queue name encoded twice.
+    // Decoding must fail for a `DeleteQueue` of queue "q" with an unknown field 4, and for one that encodes the queue
+    // name twice.
     assert_eq!(
         command_with(&[0x8a, 0x02, 0x05, 0x1a, 0x01, b'q', 0x20, 0x01]),
         Err(DecodeBatchError::UnknownField { message: "DeleteQueueOperation", field: 4 })

@@ -5,7 +5,8 @@ use conclave_room::{Command, Operation, Origin, SessionFrame};
 
 use super::{added_bytes, bytes, clocks, element, nested, required_bytes, uint};
 
-/// The last session frame, send and push, whose fields a later command may reuse.
+/// The most recent session frame, queue send and document update in the log entry. A later command may omit the fields
+/// that it shares with them.
 #[derive(Default)]
 pub(super) struct PreviousCommands<'a> {
     frame: Option<&'a SessionFrame>,
@@ -25,8 +26,8 @@ impl<'a> PreviousCommands<'a> {
         }
     }
 
-    /// Writes a session origin as a delta from the previous frame. Returns false, writing nothing, if that is not
-    /// possible.
+    /// Writes the origin of a session's command in short form, as the difference from the previous session frame in the
+    /// entry. Returns false and writes nothing if the short form does not apply.
     pub(super) fn origin_again(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
@@ -44,8 +45,8 @@ impl<'a> PreviousCommands<'a> {
         is_step
     }
 
-    /// Writes a short form of a send or push that has the same target and author as the previous one. Returns false,
-    /// writing nothing, for other operations.
+    /// Writes a queue send or a document update in short form, if it has the same target and author as the previous
+    /// operation of its kind. Otherwise returns false and writes nothing.
     pub(super) fn operation_again(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (

@@ -296,8 +296,8 @@ pub fn command() -> impl Strategy<Value = Command> {
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }
 
-/// Generates commands of which some repeat the origin or operation of an earlier command, exactly or with one field
-/// changed.
+/// Generates a list of commands. Some of them copy the origin or operation of an earlier command, exactly or with one
+/// field changed, to exercise the short encoding of repeated fields.
 pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     let any_before = any::<prop::sample::Index>;
     let repetition = (any_before(), any_before(), 0..300u64, -1..300i64, 0..16u8);
@@ -316,8 +316,8 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     })
 }
 
-/// Changes one of the fields that must be equal for the short encoding of a repeated command. Most values of `which`
-/// change nothing.
+/// Changes the field that `which` selects, so that the command differs from the one it was copied from and cannot use
+/// the short encoding. Most values of `which` change nothing.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {
