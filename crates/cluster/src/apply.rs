@@ -111,7 +111,7 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        // The founding hosts have not yet reported which feature level they support.
+        // Start at the lowest feature level, because the founding hosts have not yet reported which level they support.
         feature_level: FeatureLevel::FIRST,
         next_replica,
         nodes,
@@ -180,7 +180,9 @@ fn create_token_key(table: &mut ClusterTable, key: &TokenKey) -> Result<(), Meta
     if known == key { Ok(()) } else { Err(MetaRefusal::KeyTaken(key.kid.clone())) }
 }
 
-/// `asked` is the table revision whose nodes all support `level`. A later revision may list an additional node.
+/// Raises the table's feature level to `level`. `asked` is the table revision at which every listed node confirmed that
+/// it supports `level`. If the table has changed since, it may list a node that was not asked, so the command is
+/// rejected.
 fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: TableRevision) -> Result<(), MetaRefusal> {
     if level <= table.feature_level {
         return Ok(());
@@ -213,7 +215,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// One command of each kind; all succeed in this order.
+    /// Returns one command of each kind. They all succeed when applied in this order.
     pub(crate) fn commands() -> Vec<MetaCommand> {
         let key = TokenKey {
             kid: "second".parse().unwrap(),

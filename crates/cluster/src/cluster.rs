@@ -114,8 +114,8 @@ impl Cluster {
             Some(replica) => Some(meta_replica::open(replica, &raft, engine.clone()).await?),
             None => None,
         };
-        // A replacement store starts empty, so its metadata replica may have to be rebuilt first. The host therefore
-        // follows the table on other hosts even if it has a replica.
+        // A replacement store starts empty, so its metadata replica has no cluster table until it is rebuilt. A host
+        // with such a store therefore streams the table from other hosts, even if it has a metadata replica.
         let (follower, table) = match &own {
             Some((_, table)) if folder.store() == FIRST_STORE => (None, table.clone()),
             _ => {
@@ -165,12 +165,13 @@ impl Cluster {
         self.endpoint.table.clone()
     }
 
-    /// Set once the host cannot take part in the cluster; the process should stop with its message.
+    /// Returns a watch that receives an error once the host cannot take part in the cluster. The process should then
+    /// report that error and stop.
     pub fn failure(&self) -> watch::Receiver<Option<Arc<ClusterError>>> {
         self.failure.clone()
     }
 
-    /// Leadership of the metadata group; none on a host without a replica of it.
+    /// Returns a watch on the metadata group's leadership, or `None` if this host has no metadata replica.
     pub fn meta_leadership(&self) -> Option<watch::Receiver<Leadership>> {
         self.endpoint.group.get().map(Group::leadership)
     }
@@ -302,10 +303,11 @@ struct Member {
 }
 
 impl Member {
-    /// Runs as long as the host is in the cluster: the table may arrive late, and may later mark the host as removed.
+    /// Keeps this host registered in the cluster table. Runs as long as the host is in the cluster, because the table
+    /// may arrive late and may later mark the host as removed.
     ///
-    /// Registers at every start, regardless of the local table. An old copy of a data folder contains an old table, and
-    /// replicas that were replaced receive no updates.
+    /// Registers at every start, even if the local table already lists this host. The local table can be out of date:
+    /// the data folder may be an old copy, whose replicas were replaced and no longer receive updates.
     async fn keep_registered(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut watch = self.endpoint.table.clone();
         let mut registered = false;
@@ -391,7 +393,7 @@ async fn propose(
         };
         let left = end.saturating_duration_since(Instant::now());
         let addresses = meta_addresses(endpoint, hint, seeds);
-        // Use a short deadline, because this host may become leader in the meantime.
+        // Use a short deadline: this host may become leader in the meantime, and should then propose locally.
         match client.propose(&addresses, command, left.min(Duration::from_secs(1))).await {
             Err(MetaClientError::Unreachable { .. } | MetaClientError::NotLeader { .. })
             | Err(MetaClientError::Unknown { .. } | MetaClientError::NoAddress)

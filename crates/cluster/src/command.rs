@@ -19,7 +19,8 @@ pub enum MetaCommand {
         zone: String,
         store: u32,
     },
-    /// Records that the shard's group has committed its first entry. Replicas whose store was lost get new ids.
+    /// Records that the shard's Raft group has committed its first entry. Any of its replicas whose store was lost in
+    /// the meantime now gets a new id.
     ActivateShard {
         shard: ShardId,
     },
@@ -32,7 +33,7 @@ pub enum MetaCommand {
     /// Records that every node supports this feature level. The table's level never decreases.
     RaiseFeatureLevel {
         level: FeatureLevel,
-        /// Revision of the table whose nodes were asked for their feature level.
+        /// Table revision at which the proposer asked every listed node which feature level it supports.
         asked: TableRevision,
     },
 }
@@ -45,7 +46,7 @@ pub struct Bootstrap {
     pub secret: Secret,
     pub nodes: Vec<Node>,
     pub meta_replicas: Vec<Replica>,
-    /// Shard k at position k.
+    /// The planned placement of each shard, indexed by shard id.
     pub shards: Vec<PlannedShard>,
     pub project: ProjectId,
     pub token_key: TokenKey,

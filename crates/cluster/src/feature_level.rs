@@ -1,8 +1,9 @@
 //! Raises the cluster's feature level once every host supports a higher one.
 //!
-//! The leader probes each host for its supported level. Hosts do not register their level, because that would be a new
-//! kind of entry in the metadata log, and an old replica would stop at it. Until the level is raised, a cluster can be
-//! downgraded to the previous version. After that, an old host cannot register.
+//! The metadata leader asks each host which level it supports. Hosts do not record their level in the cluster table:
+//! that would take a new kind of log entry, which a replica on an older version could not apply. Until the level is
+//! raised, a cluster can be downgraded to the previous version. After that, a host on the older version cannot
+//! register.
 
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
 /// Returns the highest level that all hosts support. A host that did not answer counts as the oldest version.
 fn understood_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
     let understood = answers.iter().map(|(node, answer)| {
-        // Another host may have the address now.
+        // Ignore an answer from a different node, which may have taken over this node's address.
         let answer = answer.as_ref().filter(|answer| answer.node == node.node);
         answer.map_or(FeatureLevel::FIRST, |answer| answer.understands)
     });
@@ -67,8 +68,8 @@ pub(crate) fn understood(said: u32) -> FeatureLevel {
     FeatureLevel(said).max(FeatureLevel::FIRST)
 }
 
-/// Returns the reason for rejecting a host that is too old to apply the cluster's log entries. The check is made here
-/// because version 0.1.0 does not check its cluster's level itself.
+/// Returns the reason for rejecting a host that is too old to apply the cluster's log entries. The receiving host must
+/// check this, because a registering host on version 0.1.0 does not compare feature levels itself.
 pub(crate) fn too_old_to_register(
     table: Option<&ClusterTable>,
     command: &MetaCommand,

@@ -5,10 +5,12 @@
 //!     └─ none has a log yet ──► each metadata host initialises group 0 with the same members
 //!          └─ group 0 has a leader ──► it proposes Bootstrap: the table exists
 //! ```
-//! Members are recorded with their node uuids. A host whose folder was emptied in between is therefore a different
-//! node: it is not asked to vote and cannot act as the lost replica. A host that stops at any step resumes from the
-//! state of group 0. A host that lost its store meanwhile takes no part in founding, because the initial membership and
-//! table refer to its first store. Once the table exists, that host registers its next store and gets new replicas.
+//! Group 0 is the metadata group. Its members are recorded with their node uuids. A host whose data folder is emptied
+//! during founding gets a new uuid, so it is not asked to vote and cannot act as the lost replica. A host that stops at
+//! any step resumes from the state of group 0.
+//!
+//! A host that loses its store during founding takes no further part, because the initial membership and table refer to
+//! the lost store. Once the table exists, that host registers its replacement store and gets new replicas.
 
 mod plan;
 
@@ -36,8 +38,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// Initial settings of a new cluster. Only the first leader's settings are used, so give all hosts the same.
 #[derive(Debug, Clone)]
 pub struct FoundingOptions {
-    /// A power of two up to 4,096; cannot be changed later. Aim for 10 shards per node at the largest expected cluster
-    /// size. Default 128.
+    /// Number of shards: a power of two up to 4,096, which cannot be changed later. Aim for 10 shards per node at the
+    /// largest expected cluster size. Default 128.
     pub shard_count: u16,
     /// Replicas per shard, capped at the number of hosts. Default 3.
     pub replication: usize,
@@ -101,7 +103,7 @@ pub(crate) struct Founder {
 }
 
 impl Founder {
-    /// Returns once the table exists, or when founding has failed for good.
+    /// Founds the cluster. Returns once the cluster table exists, or when founding has failed permanently.
     pub async fn run(self) -> Result<(), FoundingError> {
         self.initialise().await?;
         self.bootstrap().await
@@ -110,7 +112,8 @@ impl Founder {
     async fn initialise(&self) -> Result<(), FoundingError> {
         while !self.group.is_initialized().await {
             match self.probe_all().await? {
-                // If another host already has a log, it initialized the group first and will contact us as a member.
+                // Initialize only if no host has a metadata log yet. A host that has one has already initialized the
+                // group, and will contact this host as a member.
                 Some(answers) if answers.iter().all(|answer| !answer.initialised) => {
                     match self.group.initialize(self.members(&answers)).await {
                         Ok(()) => tracing::info!(members = ?self.hosts, "initialised the metadata group"),
@@ -128,7 +131,8 @@ impl Founder {
     async fn bootstrap(&self) -> Result<(), FoundingError> {
         let mut table: TableWatch = self.endpoint.table.clone();
         let mut leadership = self.group.leadership();
-        // Generated once: a retry after an unknown outcome must propose the same cluster.
+        // Generate the cluster id and secret once, outside the loop. A proposal with an unknown outcome may have
+        // committed, so its retry must carry the same values.
         let (cluster, secret) = (new_cluster()?, random_secret()?);
         let token_key = match &self.options.token_key {
             Some(key) => key.clone(),

@@ -59,8 +59,8 @@ impl Origin {
         }
     }
 
-    /// Returns this node's initial metadata replica, if any. The first three hosts of the list hold one, or the first
-    /// five if there are five or more hosts.
+    /// Returns this node's initial metadata replica, if any. The first three initial hosts each hold one, or the first
+    /// five if there are five or more.
     pub fn meta_replica(&self) -> Option<ReplicaId> {
         match self {
             Origin::Founder { hosts, position } if *position < meta_hosts(hosts.len()) => {
@@ -185,7 +185,7 @@ impl DataFolder {
         self.identity.record.lock().node
     }
 
-    /// None until the first table was seen.
+    /// Returns the cluster id recorded in the folder, or `None` until the node has received its first cluster table.
     pub fn cluster(&self) -> Option<ClusterUuid> {
         self.identity.record.lock().cluster
     }

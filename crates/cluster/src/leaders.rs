@@ -21,7 +21,7 @@ pub struct LeaderHint {
     pub address: String,
 }
 
-/// The newest hint of every shard, and the feature level that each host has reported with its hints.
+/// The most recently reported leader of every shard, and the feature level that each reporting host supports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaderHints {
     shards: BTreeMap<ShardId, LeaderHint>,
@@ -38,7 +38,7 @@ impl LeaderHints {
         self.shards.values()
     }
 
-    /// Returns the highest feature level that a host understands; the first level for a host that has not reported.
+    /// Returns the highest feature level that a host supports, or the lowest level if the host has not reported one.
     pub fn understood_by(&self, address: &str) -> FeatureLevel {
         self.levels.get(address).copied().unwrap_or(FeatureLevel::FIRST)
     }

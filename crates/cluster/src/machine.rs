@@ -11,7 +11,7 @@ use crate::apply::{Applied, MetaRefusal, apply};
 use crate::command::MetaCommand;
 use crate::table::{ClusterTable, TableRevision};
 
-/// Group 0, class 0x01.
+/// Storage key of the cluster table: group id 0 (two bytes), then the key class byte 0x01.
 const TABLE_KEY: [u8; 3] = [0, 0, 1];
 
 /// Result of an applied command.

@@ -1,13 +1,14 @@
 //! Reconciles a Raft group's membership with the cluster table.
 //!
-//! The group's leader compares the two. No intermediate state is recorded, so a new leader simply continues from the
-//! current membership. Each listed replica that is not yet a member is added as a learner. Once all learners have
-//! caught up, one membership change makes exactly the listed replicas the voters. Writes continue throughout.
+//! The group's leader compares its membership with the replicas that the table lists. No intermediate state is
+//! recorded, so a new leader simply continues from the current membership. Each listed replica that is not yet a member
+//! is added as a learner. Once all learners have caught up, one membership change makes exactly the listed replicas the
+//! voters. Writes continue throughout.
 //!
-//! A leader with a stale table is harmless. It may re-add a replaced replica as a learner, but a replaced id never
-//! answers, so it never catches up or becomes a voter. The leader waits until it sees the newer table or is deposed,
-//! and the next leader removes that learner. Raft itself rejects a change by a deposed leader, and a change based on an
-//! outdated membership.
+//! A leader with a stale table is harmless. It may add a replica as a learner that has since been replaced. No host
+//! answers for a replaced replica id, so that learner never catches up or becomes a voter. The leader waits until it
+//! sees the newer table or is deposed, and the next leader removes that learner. Raft itself rejects a change by a
+//! deposed leader, and a change based on an outdated membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use tokio::time::{sleep, timeout};
 use crate::TableWatch;
 use crate::table::ClusterTable;
 
-/// A learner at most this many entries behind is promoted to voter. The others commit without it while it catches up.
+/// A learner at most this many entries behind is promoted to voter. The other voters can commit without it while it
+/// catches up.
 const CAUGHT_UP_WITHIN: u64 = 256;
 /// Interval for polling a learner's replication progress, for which there is no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -30,7 +32,7 @@ pub type Members = BTreeMap<ReplicaId, PeerAddress>;
 /// The next action that moves a group's membership towards the one in the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing is left to do.
+    /// The membership needs no further change.
     Done,
     /// Remove these learners, which the table does not list.
     Remove(BTreeSet<ReplicaId>),
@@ -47,7 +49,7 @@ pub enum Step {
 pub enum Reconciled {
     /// The membership matches the table. `changes` is the number of voter changes made.
     Equal { changes: u64 },
-    /// This replica is no longer the leader. The new leader continues.
+    /// This replica is no longer the leader. The new leader continues the membership change.
     NotLeading,
     /// Timed out: a new member or a majority is not answering.
     NotYet,
@@ -191,7 +193,8 @@ mod tests {
         let listed = members(&[1, 2, 9]);
         let between = GroupStatus { changing: true, ..status(&[1, 2, 3, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
-        // In joint consensus, the union of old and new voters can already equal the listed set.
+        // The group is still in joint consensus, although its old and new voters together already equal the table's
+        // list. The change must be completed all the same.
         let between = GroupStatus { changing: true, ..status(&[1, 2, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
     }

@@ -1,9 +1,9 @@
 //! Opens this host's replica of the metadata group, at startup or once the table assigns it a new one.
 //!
-//! A founding host's first store holds its initial replica. A replacement store is empty, so it must neither found a
-//! cluster nor vote under the lost replica id. The host follows the table on other hosts until the table lists a
-//! replica for this store. That id is persisted before the replica opens, so after a crash the next start opens the
-//! same replica.
+//! A founding host keeps its initial metadata replica in its first store. If that store is lost, its replacement is
+//! empty, and the host must neither found a cluster again nor vote under the lost replica's id. Instead the host
+//! streams the cluster table from other hosts, until the table assigns a new replica to the replacement store. The new
+//! replica id is persisted before the replica opens, so after a crash the next start opens the same replica.
 
 use std::sync::Arc;
 use std::time::Duration;

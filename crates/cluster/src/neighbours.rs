@@ -1,9 +1,11 @@
 //! Detects a data folder that belongs to a different cluster than the other hosts.
 //!
-//! A founder's folder from another cluster with the same host list and token opens without error. Its metadata replica
-//! holds the other cluster's table, and its peers reject it without the operator noticing. So the host asks the other
-//! hosts for their cluster id. One host with a wrong folder must not stop the correct ones: a folder counts as wrong
-//! only if all other hosts, and at least two, report the same different cluster.
+//! If two clusters were founded with the same host list and token, a data folder of one opens without error in the
+//! other. Its metadata replica then holds the wrong cluster's table, and its peers reject it without the operator
+//! noticing. To detect this, the host asks the other hosts for their cluster id.
+//!
+//! One host with a wrong folder must not stop the correct ones. So a folder counts as wrong only if there are at least
+//! two other hosts, and all of them report the same different cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,11 +18,12 @@ use crate::client::MetaClient;
 
 /// Delay before probing the hosts again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum number of other hosts needed to decide which side has the wrong folder.
+/// Minimum number of other hosts for the check. If only two hosts disagree on the cluster id, neither can tell whose
+/// data folder is wrong.
 const MIN_OTHERS: usize = 2;
 
-/// Probes until another host reports cluster `ours` (returns `None`), or all report the same different cluster (returns
-/// its id).
+/// Asks the other hosts for their cluster id until the result is clear. Returns `None` once any host reports `ours`.
+/// Returns another id once all hosts report that id.
 pub(crate) async fn other_cluster(
     client: &MetaClient,
     others: &[String],

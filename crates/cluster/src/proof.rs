@@ -1,11 +1,11 @@
-//! The proof of the cluster token that every internal call carries.
+//! Authenticates internal calls. Each carries a proof: an HMAC that shows that the caller has the cluster token.
 
 use tonic::Status;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 use crate::token::{ClusterToken, Purpose, from_hex, hex};
 
-/// Metadata key of the proof.
+/// gRPC metadata key under which a caller proves that it has the cluster token.
 pub const METADATA_KEY: &str = "conclave-cluster-proof";
 
 /// Returns the value that a caller sends under [`METADATA_KEY`].

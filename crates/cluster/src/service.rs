@@ -32,7 +32,7 @@ pub struct MetaEndpoint {
     pub(crate) token: ClusterToken,
     pub(crate) node: NodeUuid,
     pub(crate) zone: String,
-    /// None for a host that was started to join.
+    /// Hash of the list of initial hosts. `None` for a host that joined an existing cluster.
     pub(crate) hosts_hash: Option<[u8; 32]>,
     pub(crate) table: TableWatch,
     /// The shards this host leads.
@@ -184,7 +184,8 @@ fn status(error: CommitError) -> Status {
     match error {
         CommitError::NotLeader { leader } => {
             let mut status = Status::unavailable(message);
-            // The value is empty if the leader is unknown. The key alone tells the client to try another host.
+            // Set `LEADER_KEY` even if the leader is unknown, with an empty value. Its presence tells the client to try
+            // another host.
             if let Ok(value) = leader.unwrap_or_default().parse() {
                 status.metadata_mut().insert(LEADER_KEY, value);
             }

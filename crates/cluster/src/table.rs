@@ -17,10 +17,10 @@ use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, Projec
 /// hosts.
 pub const FIRST_ALLOCATED_REPLICA: ReplicaId = ReplicaId(1_000);
 
-/// Minimum length of a token key's secret, in bytes: the output size of the hash.
+/// Minimum length of a secret that signs participant tokens, in bytes. Equals the output size of SHA-256.
 pub const MIN_KEY_BYTES: usize = 32;
 
-/// Counts up by 1 with every change of the table, from 1.
+/// Version of the cluster table. Starts at 1 and increases by 1 with every change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableRevision(pub u64);
 
@@ -36,7 +36,7 @@ pub struct ClusterTable {
     pub revision: TableRevision,
     /// Target number of replicas per shard.
     pub replication: usize,
-    /// Key of the claims that gateways sign for hosts; 32 bytes.
+    /// Shared 32-byte secret with which gateways sign the claims that they pass on to hosts.
     pub secret: Secret,
     /// Feature level that every node supports. Commands that need a higher level are not proposed.
     pub feature_level: FeatureLevel,
@@ -44,7 +44,7 @@ pub struct ClusterTable {
     pub next_replica: ReplicaId,
     pub nodes: BTreeMap<NodeUuid, Node>,
     pub meta_replicas: Vec<Replica>,
-    /// Shard k at position k; their number is a power of two and never changes.
+    /// All shards, indexed by shard id. Their number is a power of two and never changes.
     pub shards: Vec<Shard>,
     pub projects: BTreeSet<ProjectId>,
     pub token_keys: BTreeMap<KeyId, TokenKey>,
@@ -55,7 +55,7 @@ pub struct Node {
     pub node: NodeUuid,
     /// `host:port` of its internal listener.
     pub address: String,
-    /// Empty when zones are not used.
+    /// The node's zone. Empty if zones are not used.
     pub zone: String,
     pub state: NodeState,
     /// Number of the store that holds the node's replicas, from 1. A higher number means a new, empty store.
@@ -83,7 +83,7 @@ pub struct Replica {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shard {
-    /// Version of this row, from 1.
+    /// Version of this shard's entry in the cluster table, starting at 1.
     pub epoch: Epoch,
     pub state: ShardState,
     pub replicas: Vec<Replica>,
@@ -93,7 +93,7 @@ pub struct Shard {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShardState {
-    /// Its replicas are listed, its group has not committed anything yet.
+    /// The shard's replicas are assigned, but its Raft group has not committed any entry yet.
     Creating,
     Active,
 }

@@ -2,9 +2,11 @@
 //! metadata replica.
 //!
 //! The table is streamed from two members of the metadata group at once, because one may be partitioned without knowing
-//! it. Only a newer revision replaces the current one. Non-members serve the table too, but are followed only for
-//! seconds at a time: hosts that follow each other in a cycle would never get an update. Leader hints come from every
-//! host, and each host reports only its own.
+//! it. Only a newer revision replaces the current one. Hosts outside the metadata group serve the table too, but are
+//! used for only seconds at a time. Otherwise such hosts could stream from each other in a cycle and never get an
+//! update.
+//!
+//! Leader hints are streamed from every host, because each host reports only the shards that it leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,7 +79,8 @@ impl TableClient {
         self.follower.update_table(table, "this host");
     }
 
-    /// The newest table; none until the cluster exists and one of its hosts was reached.
+    /// Returns a watch on the newest cluster table. It holds `None` until the cluster exists and one of its hosts was
+    /// reached.
     pub fn table(&self) -> TableWatch {
         self.table.clone()
     }
@@ -205,7 +208,7 @@ impl Follower {
         }
     }
 
-    /// The hosts of the table; before there is one, the seeds.
+    /// Returns the addresses of the hosts in the cluster table, or the seed addresses if there is no table yet.
     fn hosts(&self, table: Option<&ClusterTable>) -> BTreeSet<String> {
         match table {
             Some(table) => {
@@ -256,7 +259,7 @@ enum Source {
     Other(String),
 }
 
-/// Records if a stream delivered any message before it ended. If so, the reconnect backoff is reset.
+/// Tells if a stream delivered any message before it ended. If it did, the reconnect backoff is reset.
 enum Received {
     Something,
     Nothing,

@@ -28,7 +28,7 @@ pub(crate) enum Purpose {
     Peer,
     /// Calls of the metadata service.
     Meta,
-    /// Answers to probes; covers a nonce.
+    /// A host's answer to a probe of its identity. The proof covers the caller's nonce.
     Probe,
     /// The proof stored in a data folder, to recognize the token at the next start.
     Folder,
@@ -91,8 +91,8 @@ impl fmt::Debug for ClusterToken {
     }
 }
 
-/// Hashes the list of initial hosts, for comparison between hosts. Order matters, since it determines the first replica
-/// ids.
+/// Hashes the list of initial hosts, so that hosts can check that they were given the same list. Order matters, because
+/// a host's position in the list determines the id of its metadata replica.
 pub(crate) fn hosts_hash(hosts: &[String]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for host in hosts {

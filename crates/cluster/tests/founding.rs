@@ -141,8 +141,8 @@ async fn host_without_metadata_replica_serves_the_table_and_can_propose() {
     stop_all(hosts).await;
 }
 
-/// A host starts with the folder of an earlier cluster that had the same addresses and token. While one of the other
-/// hosts is down, the host cannot detect that its folder is wrong.
+/// A host starts with the data folder of an earlier cluster that had the same addresses and token. Detecting a wrong
+/// folder takes an answer from every other host, so it goes undetected while one of them is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_with_another_clusters_folder_cannot_change_the_table() {
     let seeds = founders(3);

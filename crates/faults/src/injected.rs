@@ -13,8 +13,8 @@ use crate::{Bug, PLANTED_BUG, Point};
 const CRASH_POINT: &str = "CONCLAVE_CRASH_POINT";
 const SLOW_POINT: &str = "CONCLAVE_SLOW_POINT";
 
-/// Time to sleep after sending SIGSTOP. The signal may stop this thread slightly later, and it must not run on
-/// meanwhile.
+/// Time to sleep after sending SIGSTOP to this process. The signal takes effect slightly later, and the thread must not
+/// continue past the crash point in the meantime.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 
 /// The requested crash point, and the number of hits left until the process stops there.

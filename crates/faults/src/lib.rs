@@ -26,7 +26,7 @@ pub enum Point {
     VoteWritten,
     /// A batch of entries is applied, but its replies have not been sent.
     Applied,
-    /// A log purge is queued after the state writes that make it safe.
+    /// A log purge is queued for writing, behind the state machine writes of the entries that it deletes.
     PurgeQueued,
     /// Some parts of a snapshot have arrived, not all.
     SnapshotReceiving,
@@ -36,9 +36,9 @@ pub enum Point {
     SnapshotInstalled,
     /// A lease of queue items is committed, but the delivery has not been sent to the consumer.
     LeaseCommitted,
-    /// A compacted document is about to be swapped in.
+    /// A Yjs document's updates are merged, and the result is about to replace them in the store.
     CompactionSwap,
-    /// A compacted document was swapped in.
+    /// A Yjs document's merged updates have just replaced the original ones in the store.
     CompactionSwapped,
     /// A damaged store is marked unusable in the identity file, but its replacement does not exist yet.
     StoreCondemned,
@@ -49,13 +49,13 @@ pub enum Point {
 pub enum Bug {
     /// A sync of the log returns without syncing.
     SkipSync,
-    /// A proposal is answered once it is written here, before a majority has it.
+    /// The leader answers a proposal once it is in its own log, before a majority has it.
     AcknowledgeBeforeQuorum,
     /// An acknowledgement of a delivery is accepted without checking its attempt number.
     IgnoreFence,
-    /// A read is served without the proof that this replica still leads.
+    /// A read is served without first confirming that this replica is still the leader.
     ReadWithoutBarrier,
-    /// A leader that restarts goes on leading its old term.
+    /// A restarted leader resumes leading in its old term, instead of starting as a follower.
     RestoreLeadership,
     /// The last log entry is forgotten at a restart.
     DropLastEntry,

@@ -22,27 +22,28 @@ mod share;
 use assignment::Assignment;
 
 /// Maximum number of times that the planner is rerun on its own result. Usually one rerun confirms that nothing
-/// changes, but if load bounds blocked a move to another zone, a rerun may find one.
+/// changes. But if a full node blocked a replica's move to another zone, a rerun may find a way to move it.
 const MAX_IMPROVEMENTS: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanInput {
-    /// In any order; each node once.
+    /// The cluster's nodes in any order, each listed once.
     pub nodes: Vec<PlanNode>,
-    /// A power of two, at most 4,096.
+    /// Number of shards: a power of two, at most 4,096.
     pub shard_count: u16,
-    /// Replicas that each shard should have; fewer where there are fewer nodes.
+    /// Target number of replicas per shard. With fewer nodes than this, each shard gets one replica per node.
     pub replication: u16,
-    /// Shard k at position k; empty for a new cluster. Nodes that are not among `nodes` count as gone.
+    /// The current placement of each shard, indexed by shard id; empty for a new cluster. A node that appears here but
+    /// not in `nodes` is treated as having left the cluster.
     pub current: Vec<CurrentShard>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanNode {
     pub node: NodeUuid,
-    /// Empty where zones are not used.
+    /// The node's zone. Empty if zones are not used.
     pub zone: String,
-    /// Relative capacity, from 1.
+    /// The node's capacity relative to other nodes; at least 1.
     pub weight: u16,
     pub state: NodeState,
 }
@@ -221,8 +222,9 @@ impl<'a> Planner<'a> {
         (0..self.nodes.len()).map(weight).collect()
     }
 
-    /// Keeps replicas on their current nodes, in order of preference across all shards. A full node therefore gives up
-    /// the shards that prefer it least.
+    /// Keeps replicas on their current nodes where possible. Handles every shard's first choice of node, then every
+    /// shard's second choice, and so on. A node that reaches its load bound therefore gives up the shards that rank it
+    /// lowest.
     fn keep_current(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
@@ -242,7 +244,8 @@ impl<'a> Planner<'a> {
     fn fill(&self, assignment: &mut Assignment, zones: Zones) {
         let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
             let current = self.current[shard].iter().filter(|node| self.is_up(**node));
-            // Try the current nodes first, so that replanning moves nothing when the zone constraint is relaxed.
+            // Try the shard's current nodes first. Otherwise each replanning could move replicas that were placed
+            // without the zone constraint.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_allows(nodes, given_up, *node),
@@ -291,7 +294,8 @@ impl<'a> Planner<'a> {
         };
         for (shard, nodes) in replicas.iter().enumerate() {
             if assignment.nodes(shard).is_empty() && !assignment.place(shard, &options) {
-                // All of the shard's nodes are at their bound or draining.
+                // Each of the shard's nodes is draining or already leads its maximum number of shards. Pick the one
+                // that leads the fewest, preferring nodes that are up.
                 let able = nodes.iter().copied().min_by_key(|node| (!self.is_up(*node), assignment.load(*node)));
                 able.into_iter().for_each(|node| assignment.add(shard, node));
             }

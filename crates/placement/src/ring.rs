@@ -2,10 +2,11 @@
 //! little.
 //!
 //! This module works around three limits of the `hashring` crate:
-//! - It has no virtual nodes or weights, so each node gets 64 points per unit of weight.
-//! - It hashes through `Hash`, so our keys write explicit bytes into a fixed hash function.
-//! - Asked for as many replicas as it has points, it returns one point twice. We ask for one less, which returns all
-//!   points.
+//! - It has no virtual nodes or weights, so each node gets 64 points on the hash ring per unit of weight.
+//! - It hashes through Rust's `Hash` trait, whose output is not portable. So our keys write explicit bytes into a fixed
+//!   hash function.
+//! - Asked for as many replicas as the ring has points, it returns one point twice. We ask for one less, which returns
+//!   each point once.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};

@@ -49,7 +49,7 @@ mod tests {
         slot(&project.parse().expect("a project"), &room.parse().expect("a room")).0
     }
 
-    /// Changing these slots would make all existing rooms unreachable.
+    /// Stored keys contain the room's hash slot, so changing these values would make all existing rooms unreachable.
     #[test]
     fn slots_never_change() {
         for (project, room, expected) in [

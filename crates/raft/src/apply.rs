@@ -46,7 +46,8 @@ pub(crate) struct Applier {
 struct Compaction {
     after_entries: u64,
     after_bytes: u64,
-    /// Next index to apply at the time of the last log compaction. `bytes` counts the bytes applied since then.
+    /// Index of the first entry that was not yet applied at the last log compaction. `bytes` counts the bytes applied
+    /// since then.
     end: u64,
     bytes: u64,
 }
@@ -209,8 +210,9 @@ impl Applier {
         });
     }
 
-    /// Installs a snapshot. The snapshot contains its own log id and membership, so it does not depend on the log. The
-    /// group's earlier queued writes are still made durable first, to preserve the log queue's ordering guarantee.
+    /// Installs a snapshot. The snapshot contains its own log id and membership, so it does not depend on the log.
+    /// Installation bypasses the log writer's queue, so the writes already queued are made durable first to keep all
+    /// writes in order.
     async fn install(&mut self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), io::Error> {
         let replacing = self.lane.replace();
         self.log.queue.write_durably(WriteBatch::new(), None).await.map_err(io::Error::other)?;

@@ -1,8 +1,9 @@
 //! Serializes the writers of a replica's state.
 //!
 //! Apply, snapshot installation and local (unreplicated) writes exclude each other. Apply and local writes hold a lock
-//! from their first read to their write. An installation waits for the disk, so it holds no lock and blocks local
-//! writes through the phase below. A local write therefore never reads one state and writes into a newer one.
+//! from their first read to their write. A snapshot installation is too slow to hold that lock, since it waits for the
+//! disk. Instead it sets the phase to `Replacing`, in which local writes wait. A local write therefore never reads one
+//! state and writes into a newer one.
 //!
 //! ```text
 //! Open -- an installation begins --> Replacing -- it is done --> Open
@@ -28,7 +29,7 @@ pub(crate) struct ApplyLane {
     reopened: Notify,
 }
 
-/// Determines if local writes run, wait or fail.
+/// State of the replica that decides if local (unreplicated) writes run, wait or fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Open,
@@ -60,8 +61,8 @@ impl ApplyLane {
         Arc::new(ApplyLane { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
-    /// Locks the state for apply, waiting for any running local write. Never fails: a replica that applies has not
-    /// stopped.
+    /// Locks the state for apply, waiting for any running local write. Unlike a local write this cannot fail, because
+    /// entries are only applied while the replica is running.
     pub(crate) fn apply(&self) -> ApplyGuard<'_> {
         ApplyGuard { _phase: self.phase.lock() }
     }

@@ -1,8 +1,9 @@
 //! Delays and batches the commit index updates that a leader sends to followers.
 //!
-//! openraft announces each commit immediately, with an empty append if no entry is pending. No client waits for a
-//! follower to apply, so that is wasted work. A follower that learns of several commits together applies them as one
-//! batch, and never stores a queue item that was sent, delivered and acknowledged within that batch.
+//! openraft announces each commit immediately, with an empty append if no entry is pending. That extra append is wasted
+//! work, because no client waits for a follower to apply. A follower that learns of several commits together applies
+//! them as one batch. If a queue item is sent, delivered and acknowledged within one batch, the follower never has to
+//! store it.
 //!
 //! Raft allows a leader to send an older commit index than its own. The cost is that a new leader has a few more
 //! entries to apply.
@@ -17,16 +18,17 @@ use tokio::time::{Instant, timeout_at};
 use crate::stored_log::end_of;
 use crate::types::{LogId, Raft};
 
-/// Number of unannounced commits that ends the delay early. Kept small because a follower answers no append while it
-/// applies them.
+/// Number of unannounced commits at which the leader announces them without waiting for the delay. Kept small, because
+/// a follower answers no append while it applies the announced entries.
 const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
 /// Wraps the stream of append requests to one follower, announcing each commit up to `delay` late.
 ///
-/// The first request is passed on unchanged, because it may probe for the point where the logs diverge. A later request
-/// without entries follows successful requests, so it can be dropped in favour of the next.
+/// The first request is passed on unchanged, because it may probe for the point where the logs diverge. Later requests
+/// are sent only after earlier ones succeeded, so they are not probes. A later request without entries can therefore be
+/// dropped in favour of the next one.
 pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + 'static,
@@ -53,7 +55,7 @@ impl Session {
         }
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
         while request.entries.is_empty() {
-            // A timeout loses nothing: a request that is still being built stays in the stream.
+            // Cancelling `next()` on timeout is safe: a request that openraft is still building stays in the stream.
             let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else {
                 return Some(self.announce(request));
             };
@@ -65,8 +67,9 @@ impl Session {
         Some(Request { leader_commit: self.announced, ..request })
     }
 
-    /// True if few commits are unannounced and another request will follow. openraft sends one when this request's last
-    /// entry is committed.
+    /// True if announcing the commit index can be left to a later request. This requires that few commits are
+    /// unannounced, and that `request` carries an uncommitted entry. openraft sends another request once that entry is
+    /// committed.
     fn can_wait(&self, request: &Request) -> bool {
         let committed_end = end_of(request.leader_commit);
         let sent_end = end_of(request.entries.last().map(|entry| entry.log_id));

@@ -108,8 +108,9 @@ impl Group {
     /// The first half of [`Self::propose`]: returns once the payload is in this replica's log. A later proposal in the
     /// same leader term is appended after it, or not at all.
     ///
-    /// Passing the payload to openraft is not enough for that order: openraft rejects proposals while the leader's
-    /// lease is expired, and accepts the next one in the same term once a follower has answered.
+    /// Returning as soon as openraft has the payload would be too early. openraft rejects proposals while the leader's
+    /// lease is expired, but accepts the next one in the same term once a follower has answered. A later proposal could
+    /// then be appended without this one.
     pub async fn begin(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Proposed, ProposeError> {
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
@@ -123,7 +124,7 @@ impl Group {
         tokio::select! {
             biased;
             () = appended.notified() => Ok(proposed),
-            // An outcome that arrives before the append is a rejection.
+            // If the proposal is answered before it is appended to the log, openraft has rejected it.
             refused = proposed.settled() => Err(refused.err().unwrap_or(ProposeError::Unknown)),
         }
     }
@@ -134,7 +135,8 @@ impl Group {
         if replica.node.is_damaged() {
             return Err(BarrierError::Stopped);
         }
-        // A leader without a quorum waits one lease period. Treat a wait of more than two as a hang.
+        // A leader that cannot reach a quorum fails the read after one lease (`election_timeout_max`). Allow twice that
+        // time before giving up on openraft.
         let limit = 2 * replica.node.options.election_timeout_max;
         let read = timeout(limit, replica.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         match read {
@@ -151,9 +153,11 @@ impl Group {
     }
 
     /// Changes state on this replica only, without replication. `build` reads the current state and fills the write
-    /// batch; no entry is applied and no snapshot installed between its reads and the write. Returns once the writes
-    /// are readable. They are not synced, but a crash loses them only together with everything applied after them. They
-    /// are included in the snapshots that this replica sends.
+    /// batch. No entry is applied and no snapshot is installed between its reads and the write. Returns once the writes
+    /// are readable.
+    ///
+    /// The writes are not synced. A crash that loses them also loses everything applied after them. They are included
+    /// in the snapshots that this replica sends.
     ///
     /// The new data must be equivalent, for every reader, to the data it replaces, or the replicas diverge. `build`
     /// blocks apply, so it should read and write little and do no heavy computation. During a snapshot installation the

@@ -43,8 +43,8 @@ struct LogState {
     start: u64,
     last: Option<LogId>,
     cache: LogCache,
-    /// Byte offsets within the log. Covers entries appended since the replica was opened, and older entries once they
-    /// are scrubbed.
+    /// Byte offsets within the log. Covers entries appended since the replica was opened. Older entries are added once
+    /// the startup scrub has read them.
     milestones: Milestones,
     /// Progress of the scrub of the entries that existed at startup. `None` once it is complete.
     scrubbing: Option<ScrubProgress>,
@@ -190,8 +190,9 @@ impl GroupLog {
         self.queue.write_durably(batch, Some((self.written_end.clone(), from))).await
     }
 
-    /// Deletes the entries up to `to`, inclusive, without waiting for the write. Losing the purge only leaves a longer
-    /// log, and the entries' effects were written earlier. Must not be called concurrently.
+    /// Deletes the entries up to `to`, inclusive, without waiting for the write. If a crash loses the deletion, the log
+    /// is merely longer. The state from applying these entries was written earlier, so a crash cannot keep the deletion
+    /// and lose that state. Must not be called concurrently.
     pub(crate) async fn purge(&self, to: LogId) -> Result<(), WriterGone> {
         let (from, old_end, end) = {
             let mut state = self.state.lock();
@@ -243,7 +244,7 @@ impl GroupLog {
         }
     }
 
-    /// Lets entries be applied that were never appended, as openraft's suite does.
+    /// Treats every index as written, because openraft's storage test suite applies entries that it never appended.
     #[cfg(test)]
     pub(crate) fn count_all_as_written(&self) {
         self.written_end.send_replace(u64::MAX);
@@ -321,7 +322,8 @@ impl GroupLog {
         self.held_by_all.fetch_max(end, Ordering::Relaxed);
     }
 
-    /// Returns the size of the log in bytes, excluding old entries until the scrub completes.
+    /// Returns the size of the log in bytes. Entries that existed at startup are counted only once the scrub has read
+    /// them all.
     pub(crate) fn known_bytes(&self) -> u64 {
         self.state.lock().milestones.bytes()
     }

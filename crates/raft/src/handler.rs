@@ -23,8 +23,9 @@ use crate::{PeerCall, PeerError, PeerHandler};
 
 /// Interval at which a delayed append checks whether the store's write pressure has dropped.
 const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Time after which a heartbeat stops waiting for unrelated syncs. Most heartbeats are answered sooner, and a leader
-/// expects the answer within 300 ms.
+/// Time that a heartbeat waits for openraft's answer, which can be held up by syncs of later entries. After that, the
+/// handler checks durability itself. Most heartbeats are answered sooner, and a leader expects the answer within 300
+/// ms.
 const HEARTBEAT_SYNC_WAIT: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
@@ -77,7 +78,8 @@ impl Replica {
         let held_by_all = request.held_by_all;
         let request = wire::append_from_wire(request)?;
         let response = if request.entries.is_empty() {
-            // Heartbeats bypass the limits below, or a busy group would lose its leader.
+            // Heartbeats bypass the concurrency and write pressure limits below. Otherwise they would fail in a busy
+            // group, and its leader would step down.
             self.answer_empty_append(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
@@ -116,14 +118,15 @@ impl Replica {
     /// returns.
     async fn follows_durably(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
-        // The core handles requests in order, so it runs this check after the heartbeat. By then the heartbeat may have
-        // been answered and the receiver dropped.
+        // openraft's core task handles requests in order, so it runs this vote check after processing the heartbeat. By
+        // then the heartbeat may have been answered and the receiver dropped, so a failed send is ignored.
         let (found, follows) = oneshot::channel();
         let look = move |state: &RaftState<Raft>| {
             let _ = found.send(*state.vote_ref() == vote);
         };
         let follows = self.raft.external_request(look).await.is_ok() && follows.await.unwrap_or(false);
-        // Compare the vote too: entries made durable under a later leader may differ from this leader's.
+        // Compare the vote as well as the log id: entries made durable under a later leader may differ from this
+        // leader's.
         let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
         let mut durable = self.raft.watch_log_progress();
         if !follows || durable.wait_until(|durable| durable.as_ref().is_some_and(holds)).await.is_err() {
@@ -131,9 +134,9 @@ impl Replica {
         }
     }
 
-    /// Delays entries and snapshot parts while the store is under write pressure, since they cannot be rejected once
-    /// appended. Heartbeats and votes still pass, so the leader is not deposed. Returns `Busy` before the caller's
-    /// `caller_timeout` expires.
+    /// Makes incoming entries and snapshot parts wait while the store is under write pressure. They must be held back
+    /// here, because an entry cannot be rejected once it is appended. Heartbeats and votes still pass, so the leader is
+    /// not deposed. Returns `Busy` after half of `caller_timeout`.
     async fn wait_for_store_capacity(&self, caller_timeout: Duration) -> Result<(), PeerError> {
         let deadline = Instant::now() + caller_timeout / 2;
         while self.node.engine.pressure() >= 1.0 {

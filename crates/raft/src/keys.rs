@@ -77,8 +77,9 @@ pub(crate) fn membership(group: GroupId) -> Vec<u8> {
     state_key(group, b'm')
 }
 
-/// Returns the range of a group's keys in the state family. It ends at an unused class byte and not at the next group's
-/// first key, because an engine that replaces a range may treat the range's end as a key of the next group.
+/// Returns the range of a group's keys in the state column family. The range ends at the group id followed by the
+/// unused byte 0xff, not at the next group's first key. An engine that replaces a range may treat its end as inclusive,
+/// and the range would then overlap the next group.
 pub fn state(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }

@@ -1,8 +1,9 @@
 //! Caches the newest entries of each group's log, so that replication and apply rarely read the engine.
 //!
-//! Entries that are not yet written are never evicted, because they exist nowhere else. Otherwise all groups of a node
-//! share one budget. A group evicts its oldest entries when the node uses over half of the budget and the group exceeds
-//! its even share. So one busy group may use most of the budget, and an idle group cannot displace it permanently.
+//! Entries that are not yet written to the engine are never evicted, because they exist nowhere else. Apart from that,
+//! all groups of a node share one memory budget. A group evicts its oldest entries when two conditions hold: the node
+//! uses over half of the budget, and the group holds more than an equal share of that half. So a busy group can use the
+//! memory that idle groups leave free, and is never permanently crowded out by them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -93,7 +94,7 @@ impl LogCache {
         }
     }
 
-    /// Drops the oldest entries that are written already, if memory is scarce.
+    /// Evicts the oldest entries that are already written to the engine, if the node's cache budget is running low.
     pub(crate) fn shrink(&mut self, written_to: u64) {
         let share = self.budget.even_share();
         while self.bytes > share

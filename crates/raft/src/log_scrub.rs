@@ -2,7 +2,7 @@
 //!
 //! An old entry is otherwise read only when a follower needs it, which is too late to discover corruption. So all
 //! retained entries are read soon after startup, in small steps and one group at a time. The scrub also measures the
-//! log's size, which the byte limit on the log needs.
+//! log's size, which is needed to enforce the limit on retained bytes.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const TURN_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct LogScrub {
     log: Arc<GroupLog>,
     bytes_per_second: u64,
-    /// One permit for all logs of a node.
+    /// One permit shared by all groups of a node, so that only one log is scrubbed at a time.
     turn: Arc<Semaphore>,
     permit: Option<OwnedSemaphorePermit>,
     next_step: Instant,
@@ -85,8 +85,8 @@ impl ScrubProgress {
         self.rest.is_empty()
     }
 
-    /// Records the sizes of the entries read from `from` on, by a read that stopped at `max_bytes` or at an absent
-    /// entry. Returns the index of a missing entry, if any.
+    /// Records the sizes of consecutive entries that were read starting at index `from`. A read that ended before
+    /// `max_bytes` has hit an absent entry. Returns that entry's index if the log should contain it.
     pub(crate) fn add(&mut self, from: u64, sizes: &[u64], max_bytes: usize) -> Option<u64> {
         for (index, bytes) in (from..).zip(sizes) {
             if self.rest.contains(&index) {

@@ -74,10 +74,11 @@ impl RaftLogReader<Raft> for LogStore {
     }
 
     /// Reads the entries for one append, limited in bytes (openraft limits their number). Returns no entries if `start`
-    /// was purged, because later ones would leave a gap in the peer's log.
+    /// was purged, because sending later entries would leave a gap in the peer's log.
     ///
-    /// openraft's contract asks for at least one entry. On an empty result the pinned release warns and retries after
-    /// 10 ms, whereas an error would stop the replica. Recheck this with each upgrade.
+    /// openraft's contract asks for at least one entry. But the openraft version that we use handles an empty result:
+    /// it warns and retries after 10 ms. An error would stop the replica instead. Recheck this with each openraft
+    /// upgrade.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.0.read(start, end, MAX_APPEND_BYTES).map_err(io::Error::other)?;
         let follows = entries.first().is_some_and(|first| first.log_id.index == start);

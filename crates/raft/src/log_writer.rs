@@ -20,11 +20,12 @@ use crate::types::Raft;
 /// Result of one step of the log writer or syncer.
 #[derive(Debug)]
 pub enum Step {
-    /// There was work, and it is done: step again.
+    /// The step completed some work. Call `step` again.
     Done,
     /// The queue is closed: stop calling `step`.
     Closed,
-    /// The engine failed. What is on disk is unknown: abort the process. Nothing of this step was acknowledged.
+    /// The engine failed, so the contents of the disk are unknown and the process must abort. No write of this step was
+    /// acknowledged.
     Fatal(EngineError),
 }
 
@@ -55,18 +56,19 @@ pub(crate) struct LogQueue {
 
 enum Request {
     Write(LogWrite),
-    /// A write outside the queue failed: the store must not be trusted any more.
+    /// A store write that bypassed this queue has failed, so the store must not be trusted any more.
     Failed(EngineError),
 }
 
-/// Writes of one group that belong together.
+/// One request to the log writer: an atomic batch of one group's writes.
 pub(crate) struct LogWrite {
     pub(crate) batch: WriteBatch,
     /// A channel to notify after the write, and the group's new log end to send on it.
     pub(crate) log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
     /// Acknowledgement to send after the sync. If `None`, this write does not trigger a sync.
     pub(crate) acknowledge: Option<Acknowledge>,
-    /// True if the batch contains a vote. Only used to select the crash point.
+    /// True if the batch contains a vote. Only used by fault injection, which can stop the process after a vote is
+    /// written.
     pub(crate) is_vote: bool,
 }
 
@@ -75,7 +77,7 @@ pub(crate) enum Acknowledge {
     Waiting(oneshot::Sender<()>),
 }
 
-/// The queue has no writer any more: the process is about to stop.
+/// Error: the log writer has stopped, which happens only when the process is about to exit.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("the log writer has stopped")]
 pub(crate) struct WriterGone;
@@ -97,7 +99,7 @@ impl LogWriter {
         }
         let Ok(permit) = self.written.reserve().await else { return Step::Closed };
         let Some(first) = self.requests.recv().await else { return Step::Closed };
-        // From here to the end nothing is awaited.
+        // Nothing below is awaited, so cancelling this future cannot lose the request just received.
         match write(&*self.engine, &mut self.requests, first) {
             Ok(acknowledges) => {
                 if !acknowledges.is_empty() {
@@ -223,9 +225,9 @@ impl LogQueue {
         durable.await.map_err(|_| WriterGone)
     }
 
-    /// Makes the writer's next step fatal.
+    /// Passes a store failure to the log writer, whose next step then returns `Step::Fatal`.
     pub(crate) async fn fail(&self, error: EngineError) {
-        // Without a writer the process is stopping already.
+        // Sending fails only if the log writer has stopped, and then the process is exiting already.
         let _ = self.requests.send(Request::Failed(error)).await;
     }
 

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 /// Bytes of log between two milestones (recorded offsets).
 const MILESTONE_BYTES: u64 = 1 << 20;
 
-/// Total bytes of consecutive log entries, with periodic milestones of the form (index, bytes before that index).
+/// Running byte count of consecutive log entries. At regular intervals it records a milestone: a log index and the
+/// number of bytes before that index.
 #[derive(Debug, Default)]
 pub(crate) struct Milestones {
     bytes: u64,
@@ -13,7 +14,7 @@ pub(crate) struct Milestones {
 }
 
 impl Milestones {
-    /// Counts the next entry.
+    /// Adds the next log entry's size to the byte count, and records a milestone if one is due.
     pub(crate) fn push(&mut self, index: u64, bytes: u64) {
         if self.positions.back().is_none_or(|(_, before)| self.bytes - before >= MILESTONE_BYTES) {
             self.positions.push_back((index, self.bytes));
@@ -21,19 +22,21 @@ impl Milestones {
         self.bytes += bytes;
     }
 
-    /// Removes the entries from `from` on. The byte count is accurate only to the nearest milestone.
+    /// Removes the entries from index `from` on. The byte count is accurate only to the nearest recorded offset
+    /// (milestone).
     pub(crate) fn truncate(&mut self, from: u64) {
         while let Some((_, before)) = self.positions.pop_back_if(|(index, _)| *index >= from) {
             self.bytes = before;
         }
     }
 
-    /// Removes the entries before `to`. The byte count is accurate only to the nearest milestone.
+    /// Removes the entries before index `to`. The byte count is accurate only to the nearest recorded offset
+    /// (milestone).
     pub(crate) fn forget_to(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }
 
-    /// Prepends the milestones of the entries that precede these.
+    /// Prepends `older`, the recorded offsets of the log entries that come before the ones counted here.
     pub(crate) fn prepend(&mut self, mut older: Milestones) {
         for (_, before) in &mut self.positions {
             *before += older.bytes;
@@ -43,7 +46,7 @@ impl Milestones {
         self.positions = older.positions;
     }
 
-    /// Bytes from the oldest milestone on.
+    /// Returns the size of the log in bytes, counted from the oldest recorded offset.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes - self.positions.front().map_or(self.bytes, |(_, before)| *before)
     }

@@ -157,11 +157,12 @@ impl Peer {
         let transfer = self.node.next_transfer();
         while let Some(part) = parts.next_part().map_err(|error| network(error.to_string()))? {
             let deadline = match part.end {
-                // The peer installs before it answers.
+                // The peer installs the snapshot before it answers the last part, so that part gets the longer timeout.
                 Some(_) => self.node.options.snapshot_timeout,
                 None => self.node.options.snapshot_part_timeout,
             };
-            // Do not rate-limit the first part: a busy peer often rejects it, which would waste the budget.
+            // Do not rate-limit the first part. A peer that is receiving another snapshot rejects it, and rejected
+            // parts would use up the rate limit.
             if part.sequence > 0 {
                 self.node.snapshot_pace.take(part.pairs.len()).await;
             }
@@ -241,8 +242,8 @@ impl RaftNetworkV2<Raft> for Peer {
         self.ask_vote(kind::VOTE, request, option).await
     }
 
-    /// An unreachable peer is an error, never a granted vote. Otherwise an isolated replica would start futile
-    /// elections forever.
+    /// Sends a pre-vote request. An unreachable peer yields an error and never counts as a granted vote. Otherwise an
+    /// isolated replica would start futile elections forever.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Raft>,

@@ -31,7 +31,7 @@ use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport,
 /// Error from opening a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The group is open, or has not stopped yet.
+    /// This node already has a replica of the group that is open or still shutting down.
     #[error("the group is open already")]
     AlreadyOpen,
     #[error("the settings are not acceptable: {0}")]
@@ -42,7 +42,7 @@ pub enum OpenError {
     Start(String),
 }
 
-/// One process's groups. Groups live until they are shut down, even if this is dropped.
+/// The Raft groups of one process. Each group runs until it is shut down, even if the `RaftNode` is dropped.
 pub struct RaftNode {
     shared: Arc<Shared>,
 }
@@ -50,7 +50,8 @@ pub struct RaftNode {
 /// State shared by a node's groups, their peer clients and the call handler.
 pub(crate) struct Shared {
     pub(crate) options: RaftOptions,
-    /// Start time of the node, from which the groups' heartbeat schedules are offset.
+    /// Start time of the node. All groups schedule their heartbeats relative to it, so that their heartbeats can be
+    /// sent together.
     began: Instant,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
@@ -59,10 +60,10 @@ pub(crate) struct Shared {
     transfers: TransferNumbers,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
-    /// The groups' logs are scrubbed one after the other.
+    /// One permit, so that only one group at a time verifies its log after startup.
     scrub_turn: Arc<Semaphore>,
     cache: Arc<CacheBudget>,
-    /// None while a group is being opened.
+    /// This node's replicas by group. The value is `None` while a group is being opened.
     groups: RwLock<HashMap<GroupId, Option<Arc<Replica>>>>,
 }
 
@@ -152,7 +153,8 @@ impl RaftNode {
             handing_over: AtomicBool::new(false),
             running: Mutex::new(Some(Running { keeper, stop_keeper, applier_gone: gone })),
         });
-        // Register the replica before it runs, because a peer may respond to its first call immediately.
+        // Register the replica before it starts. A peer may call back as soon as the replica sends its first request,
+        // and the handler must then find the replica.
         place.fill(replica.clone());
         replica.raft.run();
         Ok(Group(replica))

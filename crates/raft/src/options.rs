@@ -6,7 +6,8 @@ use conclave_faults::{Bug, planted};
 use conclave_types::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Commit delay of the metadata group. Short, because hosts act on their own replica's copy of the cluster table.
+/// Maximum delay before the metadata group's leader announces a commit to its followers. Short, because a follower's
+/// host sees a change of the cluster table only once its own replica has applied it.
 const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
 
 /// Settings every group of a node shares. Timeouts must agree across a cluster within a small factor.
@@ -14,14 +15,16 @@ const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
 pub struct RaftOptions {
     /// Interval between a leader's heartbeats. Default 300 ms.
     pub heartbeat_interval: Duration,
-    /// A follower that heard an append less than this ago gets no heartbeat. Default 200 ms; zero sends always.
+    /// A heartbeat is skipped if the follower received an append within this time. Default 200 ms; with zero, no
+    /// heartbeat is skipped.
     pub heartbeat_min_interval: Duration,
-    /// A follower that hears nothing waits one lease (`election_timeout_max`) and then a random time between these two
-    /// before it stands for election. Default 600 ms to 900 ms: a dead leader is replaced in 1.5 to 1.8 s.
+    /// Bounds of the random election timeout. A follower that hears nothing from its leader first waits for the
+    /// leader's lease (`election_timeout_max`), then for this timeout, and then starts an election. Default 600 ms to
+    /// 900 ms: a dead leader is replaced in 1.5 to 1.8 s.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
-    /// Maximum delay before a leader announces a commit to its followers. Default 100 ms, within which most queue items
-    /// are consumed.
+    /// Maximum delay before a leader announces a commit to its followers. Default 100 ms. Most queue items are consumed
+    /// within that time, so followers never need to store them.
     pub commit_delay: Duration,
     /// Maximum number of entries in one append; [`crate::limits::MAX_APPEND_BYTES`] limits its size. Default 256.
     pub max_payload_entries: u64,
@@ -36,11 +39,11 @@ pub struct RaftOptions {
     /// memtable are never flushed to SST files.
     pub compact_after_bytes: u64,
     pub compact_after_entries: u64,
-    /// Maximum amount of compacted log retained for a lagging replica. Default 64 MiB or 10,000 entries, whichever is
-    /// less.
+    /// Maximum amount of already compacted log that is kept so that a lagging replica can catch up without a snapshot.
+    /// Default 64 MiB or 10,000 entries, whichever is less.
     pub keep_log_bytes: u64,
     pub keep_log_entries: u64,
-    /// A learner this many entries behind counts as caught up. Default 500.
+    /// A learner at most this many entries behind counts as caught up. Default 500.
     pub caught_up_entries: u64,
     /// Size of the log entry cache shared by this node's groups, for replication and apply. Default 64 MiB.
     pub log_cache_bytes: usize,
@@ -137,11 +140,12 @@ impl RaftOptions {
             replication_lag_threshold: self.caught_up_entries,
             install_snapshot_timeout: millis(self.snapshot_timeout),
             enable_pre_vote: Some(true),
-            // A restarted replica always begins as a follower. State is applied without a sync, so a leader that
-            // restarted within its own lease could serve reads that miss acknowledged writes.
+            // A restarted replica always begins as a follower. Applied state is not synced, so a crash can lose it. A
+            // leader that resumed leading within its lease could then serve reads that miss acknowledged writes.
             enable_leader_restore: Some(planted(Bug::RestoreLeadership)),
-            // A leader that lost its quorum but still reaches some followers would block their election with its
-            // heartbeats. So it stays silent during every other interval of this length.
+            // A leader that lost its quorum but still reaches some followers would, with its heartbeats, keep them from
+            // electing a new leader. So such a leader alternates between sending heartbeats and staying silent, each
+            // for this many milliseconds.
             quorum_loss_probe_interval: Some(2 * election_timeout_max + 500),
             ..Config::default()
         }

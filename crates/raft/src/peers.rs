@@ -57,12 +57,14 @@ pub enum PeerError {
 
 pub type PeerFuture = Pin<Box<dyn Future<Output = Result<Bytes, PeerError>> + Send>>;
 
-/// Sends calls. Implemented over gRPC by `transport`, over turmoil by simulation.
+/// Sends calls to peers. The `transport` crate implements it over gRPC, and the simulation over turmoil's simulated
+/// network.
 pub trait PeerTransport: Send + Sync + 'static {
     fn call(&self, target: PeerAddress, lane: Lane, call: PeerCall, deadline: Duration) -> PeerFuture;
 }
 
-/// Answers calls. Implemented by this crate's registry of groups; driven by the transport's receiver.
+/// Answers calls from peers. This crate implements it for a node's groups, and the transport calls it for each received
+/// call.
 pub trait PeerHandler: Send + Sync + 'static {
     fn handle(&self, call: PeerCall) -> PeerFuture;
 }

@@ -39,7 +39,8 @@ pub(crate) fn meta_of(view: &dyn EngineView, group: GroupId) -> Result<SnapshotM
 }
 
 impl SnapshotState {
-    /// Returns this state staged, ready to replace the current state of `group`.
+    /// Copies this snapshot's data into a staging area, unless it is already in one. Installing the result replaces the
+    /// state of `group`.
     pub(crate) fn staged(
         self,
         engine: &Arc<dyn Engine>,
@@ -52,8 +53,8 @@ impl SnapshotState {
         };
         let mut staging = engine.clone().stage(Family::State, keys::state(group))?;
         let (applied, membership) = (keys::applied(group), keys::membership(group));
-        // Write both from `meta`, since a view pinned before the membership was set lacks it. These two keys sort
-        // first.
+        // Take the applied log id and the membership from `meta`, because the view may predate the first stored
+        // membership. Staged keys must ascend, and these two sort first.
         if let Some(last) = &meta.last_log_id {
             staging.put(&applied, &keys::encode_log_id(&applied, last))?;
         }
@@ -82,7 +83,7 @@ fn encode_pair(part: &mut Vec<u8>, key: &[u8], value: &[u8]) -> Result<(), Engin
     Ok(())
 }
 
-/// The pairs of one part.
+/// Iterates over the key-value pairs in one part of a snapshot.
 struct Pairs {
     rest: Bytes,
 }

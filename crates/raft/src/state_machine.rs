@@ -28,15 +28,15 @@ pub enum StateMachineError {
     Entry { index: u64, reason: String },
 }
 
-/// Class byte of the state keys that a replica may rewrite without replication. Apply writes these keys too, and a
-/// local write may replace them with equivalent data.
+/// Key class (the byte after the group id) of the state keys that a replica may rewrite without replication. Apply
+/// writes these keys too, and a local write may replace them with equivalent data.
 pub const LOCAL_CLASS: u8 = 0x06;
 
 /// Applies committed entries of one group. All its keys are in `Family::State` and begin with the group id, big-endian,
 /// followed by a class byte of 0x01 or above. Class 0x00 is reserved for this crate (applied log id, membership).
 pub trait StateMachine: Send + 'static {
-    /// Applies entries in order, writing only through `writes`, which becomes readable after this call returns together
-    /// with the applied id. Returns one reply for each entry. Must be deterministic; reads go to the engine.
+    /// Applies entries in order and returns one reply for each. Must be deterministic. Reads go to the engine, and all
+    /// writes must go into `writes`. That batch is written after this call returns, atomically with the applied log id.
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError>;
 
     /// Called once the writes of the last `apply` are readable and before replies are sent. Side effects may run now.

@@ -34,7 +34,8 @@ impl StateMachine for NoopStateMachine {
     }
 }
 
-/// Builds stores whose entries stay cached, or are read back from the engine every time.
+/// Builds the stores for openraft's test suite. Depending on `log_cache_bytes`, their log entries stay cached or are
+/// read from the engine every time.
 struct Builder {
     log_cache_bytes: usize,
 }

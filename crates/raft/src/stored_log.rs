@@ -1,7 +1,8 @@
 //! Loads and checks a group's stored log when a replica opens.
 //!
-//! All writes are ordered, and a crash preserves a prefix of them. So the first and last entries are enough to detect
-//! losses that a crash cannot explain. The entries in between are checked later, by the scrub.
+//! All writes are ordered, and a crash loses only the newest ones. So the log and the stored commit, purge and applied
+//! positions stay consistent with each other after a crash, and a mismatch means that data was lost. This module checks
+//! only the first and last entries. The entries in between are verified later, by a background read (the scrub).
 
 use std::ops::Range;
 
@@ -18,7 +19,7 @@ pub(crate) struct StoredLog {
     pub(crate) vote: Option<Vote>,
     pub(crate) committed: Option<LogId>,
     pub(crate) purged: Option<LogId>,
-    /// Last entry, or the last one purged where there is none.
+    /// Id of the last entry, or of the last purged entry if the log is empty.
     pub(crate) last: Option<LogId>,
 }
 
@@ -58,12 +59,13 @@ impl StoredLog {
         {
             return Some(format!("the log begins at {oldest}, and was purged up to {start}"));
         }
-        // A purge is queued only after the purged entries' effects are written.
+        // Entries are purged only after the state written by applying them. So a crash cannot leave the applied index
+        // behind the start of the log.
         if end_of(applied) < start {
             return Some(format!("the state ends at {}, and the log before {start} is purged", end_of(applied)));
         }
-        // The commit position is written with or after the entries it covers, unless an installed snapshot replaces
-        // them.
+        // The commit index is written together with or after the entries it covers. So it cannot be past the end of the
+        // log, unless an installed snapshot has replaced those entries.
         let committed_end = end_of(self.committed);
         if committed_end > end.max(end_of(applied)) {
             return Some(format!("the log ends at {end}, and was committed up to {committed_end}"));
@@ -111,7 +113,7 @@ mod tests {
             (stored(None, Some(9), Some(9)), Some(0), Some(3)),
             (stored(Some(4), Some(9), Some(7)), Some(5), Some(4)),
             (stored(Some(4), Some(4), Some(4)), None, Some(4)),
-            // A snapshot was installed, and the log not purged yet.
+            // A snapshot was installed, but the crash came before the log was purged.
             (stored(Some(4), Some(9), Some(7)), Some(5), Some(20)),
             (stored(None, None, Some(20)), None, Some(20)),
         ];
@@ -127,7 +129,7 @@ mod tests {
             (stored(None, Some(9), None), Some(1), Some(9)),
             (stored(Some(4), Some(9), None), Some(6), Some(9)),
             (stored(Some(4), Some(9), None), Some(3), Some(9)),
-            // The applied state that a purge relied on is missing.
+            // The applied index is missing or behind the purged index, although only applied entries are purged.
             (stored(Some(4), Some(9), None), Some(5), Some(3)),
             (stored(Some(4), Some(4), None), None, None),
             // Committed entries are missing.

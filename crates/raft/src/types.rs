@@ -47,7 +47,7 @@ pub struct Answer<T>(pub(crate) oneshot::Sender<T>);
 
 impl<T: OptionalSend + 'static> Responder<Raft, T> for Answer<T> {
     fn on_complete(self, outcome: T) {
-        // A proposer that no longer waits was told that the outcome is unknown.
+        // Sending fails if the proposer has stopped waiting. It has then already been told that the outcome is unknown.
         let _ = self.0.send(outcome);
     }
 }

@@ -11,7 +11,8 @@ use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
 const VALUE_BYTES: usize = 1_000;
 const MIB: u64 = 1 << 20;
 
-/// Amount of log that a host appends between two flushes, which the next start must replay.
+/// Amount of data that a host appends between two flushes. The next start must replay this much from the write-ahead
+/// log.
 const LOG_MIB: u64 = 64;
 
 fn main() -> Result<(), EngineError> {

@@ -64,7 +64,8 @@ pub struct RocksEngine {
     written: [Written; Family::ALL.len()],
 }
 
-/// The file that records the synced position, and the manifest tracker used to update it.
+/// The `SYNCED` file, which records how far the WAL and RocksDB's manifest are durable, and the tracker that supplies
+/// the manifest's length.
 struct SyncedMark {
     record: SyncedSequence,
     manifest: Manifest,
@@ -163,8 +164,8 @@ impl RocksEngine {
         synced.record.record(Synced { sequence, manifest }).map_err(failed)
     }
 
-    /// Returns a number that increases whenever the set of SST files changes. This is cheaper than checking the
-    /// manifest file, which matters at a thousand syncs a second.
+    /// Returns a number that increases whenever the set of SST files changes. Each sync uses it to skip reading an
+    /// unchanged manifest file, which matters at a thousand syncs a second.
     fn version(&self) -> Result<u64, EngineError> {
         let version = |family| self.db.property_int_value_cf(self.family(family), CURRENT_SUPER_VERSION_NUMBER);
         let versions = Family::ALL.into_iter().map(|family| Ok(version(family)?.unwrap_or_default()));
@@ -219,7 +220,8 @@ impl Engine for RocksEngine {
         let mut writes = self.translated(&batch);
         let bytes = writes.size_in_bytes();
         let mut tail = self.wal.lock_tail();
-        // Check under the WAL lock: a write after one that RocksDB rejected would leave a gap.
+        // Check for an earlier failure while holding the WAL lock. If RocksDB rejected an earlier write, accepting this
+        // one would leave a gap in the sequence of writes.
         self.check_usable()?;
         let number = self.wal.add(&mut tail, writes.data());
         progress::add(&mut writes, number);
@@ -245,9 +247,9 @@ impl Engine for RocksEngine {
         self.measured_pressure()
     }
 
-    /// Flushes the state memtable if it holds many tombstones. Tombstones are small and could stay there indefinitely,
-    /// unseen by compaction. Once flushed, they trigger a compaction with the data they delete
-    /// ([`RocksOptions::state_deleted_part`]).
+    /// Flushes the state memtable if it holds many tombstones. Tombstones are small, so they could stay in the memtable
+    /// indefinitely, where compaction does not see them. Once flushed, they trigger a compaction that frees the deleted
+    /// data ([`RocksOptions::state_deleted_part`]).
     fn reclaim(&self) -> Result<(), EngineError> {
         let state = self.family(Family::State);
         let deletions = self.db.property_int_value_cf(state, NUM_DELETES_ACTIVE_MEM_TABLE);
@@ -276,7 +278,7 @@ impl Engine for RocksEngine {
         };
         let families = Family::ALL.map(|family| {
             let written = &self.written[family as usize];
-            // The engine's own bookkeeping counts towards the node family.
+            // The column family that stores the last WAL record number is counted as part of `Family::Node`.
             let own_bytes = if family == Family::Node { file_bytes(progress::family(&self.db)) } else { 0 };
             FamilyStats {
                 family,
@@ -294,16 +296,16 @@ impl Engine for RocksEngine {
 }
 
 impl Drop for RocksEngine {
-    /// Flushes and leaves an empty WAL. After a downgrade, version 0.1.0 would replay the whole WAL, even over a range
-    /// that was replaced since.
+    /// Flushes the memtables and leaves an empty WAL, which makes a downgrade safe. Version 0.1.0 replays the whole WAL
+    /// at startup, and could restore old keys in a range that has since been replaced.
     fn drop(&mut self) {
         // Errors are ignored, because the next start recovers from the WAL.
         let _ = self.sync().and_then(|()| self.flush()).and_then(|()| self.wal.close());
     }
 }
 
-/// Rejects the same CPUs as version 0.1.0, whose RocksDB build required these instructions. Today only the WAL
-/// checksums use one of them, and they have a fallback.
+/// Rejects CPUs without SSE4.2 or PCLMULQDQ, as version 0.1.0 did, whose RocksDB build required both. Today only the
+/// WAL checksums use one of these instruction sets, and they have a software fallback.
 fn check_processor() -> Result<(), EngineError> {
     #[cfg(target_arch = "x86_64")]
     if !(is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")) {

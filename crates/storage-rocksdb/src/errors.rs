@@ -10,7 +10,7 @@ use std::path::Path;
 use conclave_storage::EngineError;
 use rocksdb::ErrorKind;
 
-/// `ENOENT`. A file is missing that the manifest names, or the folder is gone.
+/// Message of `ENOENT`. It means that a file listed in the manifest is missing, or that the folder is gone.
 const MISSING: &str = "No such file or directory";
 
 /// `errno` messages of disk or system failures, which RocksDB may embed in a corruption error.

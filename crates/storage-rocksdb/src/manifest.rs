@@ -52,7 +52,7 @@ impl Manifest {
         Ok(Manifest { folder: folder.to_owned(), current, file, mark: ManifestMark { number, ..Default::default() } })
     }
 
-    /// Returns the result of the last `mark` call.
+    /// Returns the manifest's length and checksum as of the last `mark` call, without reading the file.
     pub fn known(&self) -> ManifestMark {
         self.mark
     }
@@ -103,7 +103,8 @@ pub fn check(folder: &Path, mark: &ManifestMark) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// True if the folder holds or once held a database, judging by files that appear only after `CURRENT` exists.
+/// True if the folder holds or once held a database. Looks for RocksDB's `CURRENT` file, or for any file that is only
+/// created after it.
 pub fn has_database(folder: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
@@ -117,7 +118,7 @@ pub fn has_database(folder: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Number of the manifest that `CURRENT` names; none if it names none.
+/// Returns the number of the manifest that RocksDB's `CURRENT` file names, if it names one.
 fn in_use(folder: &Path) -> io::Result<Option<u64>> {
     match fs::read(folder.join(CURRENT)) {
         Ok(content) => Ok(str::from_utf8(&content).ok().and_then(|name| manifest_number(name.strip_suffix('\n')?))),

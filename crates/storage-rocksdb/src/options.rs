@@ -19,15 +19,16 @@ const GIB: u64 = 1024 * MIB as u64;
 const DIAGNOSTIC_FILES: usize = 4;
 const DIAGNOSTIC_FILE_BYTES: usize = 4 * MIB;
 
-/// RocksDB's maximum memtable size. Never reached, because each WAL segment starts a flush.
+/// RocksDB's maximum memtable size. Never reached, because the engine flushes the memtables whenever it starts a new
+/// WAL segment.
 const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
 /// Limits on memtables and L0 files, set so high that RocksDB never stalls writes or manual flushes. Clients are
 /// throttled by [`RocksOptions::slowdown_files`] instead.
 const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
-/// Factor by which a segment may exceed its size limit before it reaches the minimum age. Two such segments are in
-/// memtables during a flush, and must stay below [`RocksOptions::slowdown_bytes`].
+/// Factor by which a WAL segment may exceed its size limit while it is younger than the minimum age. During a flush the
+/// memtables hold the data of two segments, which together must stay below [`RocksOptions::slowdown_bytes`].
 const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
@@ -42,20 +43,21 @@ pub struct RocksOptions {
     ///
     /// Small segments are cheap because their files and memory are recycled soon (docs/design/storage.md).
     pub segment_size_bytes: u64,
-    /// Minimum age of a WAL segment. A newer segment may grow to five times the size limit. Default 500 ms.
+    /// Minimum age of a WAL segment. A younger segment may grow to five times the size limit. Default 500 ms.
     ///
-    /// Log entries and immediately consumed items are deleted within tens of milliseconds. A flush skips deleted data,
-    /// so a segment must last much longer than that, even when large items fill it quickly.
+    /// Raft log entries and immediately consumed queue items are deleted within tens of milliseconds. Data that is
+    /// deleted before the flush never reaches an SST file. Each new segment starts a flush, so a segment must last much
+    /// longer than such data, even when large items fill it quickly.
     pub min_segment_age: Duration,
-    /// Number of L0 files that triggers compaction of the log and node families. Default 8.
+    /// Number of L0 files that triggers compaction of the `Log` and `Node` column families. Default 8.
     ///
-    /// RocksDB's default of 4 compacts twice as often, each time with all lower levels, which cost a third of a busy
-    /// host's CPU.
+    /// RocksDB's default of 4 compacts twice as often, and each compaction rewrites all lower levels. That cost a third
+    /// of a busy host's CPU.
     pub l0_compaction_trigger: i32,
-    /// Number of L0 files that triggers compaction of the state family. Default 40.
+    /// Number of L0 files that triggers compaction of the `State` column family. Default 40.
     ///
-    /// Each compaction rewrites all recent state; a trigger of 8 cost a seventh of the send throughput on two cores. A
-    /// read checks the bloom filters of at most this many L0 files.
+    /// The default is high because each compaction rewrites all recent state: a trigger of 8 reduced send throughput by
+    /// a seventh on two cores. In return, a read checks the bloom filters of up to this many L0 files.
     pub state_l0_compaction_trigger: i32,
     /// Thresholds at which clients are throttled (`slowdown_`) and rejected (`stop_`):
     /// - L0 files of all families: default 200 and 600
@@ -71,25 +73,25 @@ pub struct RocksOptions {
     pub state_prefix_bytes: usize,
     /// Fraction of tombstones, 0 to 1, at which a state SST file is compacted early. Default 0.5.
     ///
-    /// The fraction applies to the whole file, not to a window within it. A host that only handles sends deletes runs
-    /// of adjacent stored retry results, and with a window each of its files was compacted at once with all existing
-    /// state.
+    /// The fraction applies to the whole file, not to RocksDB's sliding window of adjacent keys. The results that a
+    /// host stores to answer retries have adjacent keys, and are deleted together. With a window, those deletions made
+    /// a host that only handles sends compact every new file with all existing state.
     pub state_deleted_part: f64,
-    /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB: small, because
-    /// a WAL sync waits for the preceding step.
+    /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB. The steps are
+    /// small because a WAL sync has to wait until the disk has finished the step in progress.
     pub bytes_per_sync: u64,
     /// Rate limit for flush and compaction writes, with flushes served first. Default `None`, because a limit below the
     /// incoming write rate eventually stalls the host.
     pub background_bytes_per_second: Option<usize>,
-    /// Threads of flush and compaction together, a quarter of them for flushes. Default 4.
+    /// Total number of RocksDB threads for flushes and compactions. A quarter of them run flushes. Default 4.
     pub background_jobs: i32,
     /// Staged data up to this size is written as one batch instead of an SST file. Default 1 MiB, below which a batch
     /// is faster.
     pub staged_write_bytes: usize,
-    /// Size at which a staged SST file is closed and the next one started. The limit grows after sixteen files. Default
-    /// 64 MiB.
+    /// Size at which an SST file built for ingestion is closed and the next one started. The limit grows once sixteen
+    /// files are written. Default 64 MiB.
     pub staged_file_bytes: u64,
-    /// Open SST files; -1 keeps all open, so that reads never pay for opening. Default -1.
+    /// Maximum number of open SST files. Default -1, which keeps all open so that a read never has to open one.
     pub max_open_files: i32,
 }
 
@@ -196,8 +198,9 @@ impl RocksOptions {
     }
 }
 
-/// Returns an environment that runs flushes and compactions at low CPU priority, since they start at the same time on
-/// all hosts of a shard. This halves the p99 latency at 70% of the peak rate in `cargo xtask bench sustained 1KiBx64`.
+/// Returns a RocksDB environment that runs flushes and compactions at low CPU priority. They start at the same time on
+/// all hosts of a shard, so they would otherwise slow all its replicas at once. The low priority halves the p99 latency
+/// at 70% of the peak rate in `cargo xtask bench sustained 1KiBx64`.
 fn background_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();

@@ -28,8 +28,8 @@ const FOLDER_NAME: &str = "staging";
 /// Number of staged files after which the file size limit grows. Ingesting a file takes about half a millisecond.
 const FILES: u64 = 16;
 
-/// Number of attempts to flush and then ingest without blocking writers, before a blocking flush is allowed. Concurrent
-/// writes near the range can force one more flush; two were never observed.
+/// Number of attempts to flush and then ingest without blocking writers. After that, the ingestion may flush by itself,
+/// which blocks them. Concurrent writes near the range can force a second attempt; a third was never needed.
 const FLUSH_ATTEMPTS: usize = 3;
 
 /// Folder in which SST files are built. It is inside the store's folder, so that ingestion links the files instead of
@@ -135,7 +135,8 @@ impl RocksEngine {
             }
         }
         ingested.map_err(|error| self.failed(&error))?;
-        // Record the manifest's new length, so that losing the ingestion would be detected.
+        // Record the manifest's new length in the `SYNCED` file, so that the next start notices if the manifest has
+        // lost this ingestion.
         self.record_synced(0)
     }
 }
@@ -236,7 +237,7 @@ impl Files {
 impl Drop for Files {
     fn drop(&mut self) {
         self.open = None;
-        // What cannot be removed now is removed when the store opens.
+        // Ignore errors: any files left behind are removed the next time the store opens.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

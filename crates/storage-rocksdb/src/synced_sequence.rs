@@ -19,8 +19,11 @@ use crate::manifest::{self, ManifestMark};
 
 const FILE_NAME: &str = "SYNCED";
 
-/// Size of the file's content, which fits in one disk sector. Little-endian: WAL record number; the manifest's number,
-/// length and checksum; format version; checksum of the preceding fields.
+/// Size of the `SYNCED` file, which fits in one disk sector. Its fields are little-endian:
+/// - the number of the last synced WAL record
+/// - the manifest's number, length and checksum
+/// - the format version
+/// - a checksum of the preceding fields
 const RECORD_BYTES: usize = 36;
 const CONTENT_BYTES: usize = RECORD_BYTES - 4;
 const FORMAT: u32 = 3;
@@ -57,7 +60,7 @@ impl SyncedSequence {
         let has_database = manifest::has_database(folder).map_err(|error| failed("read", folder, &error))?;
         match record {
             Some(recorded) => {
-                // Skip the check only if the first start was interrupted before anything was written.
+                // Check the manifest, unless the first start was interrupted before the database was created.
                 if has_database || recorded != Synced::default() {
                     manifest::check(folder, &recorded.manifest)?;
                 }

@@ -9,13 +9,14 @@
 //! segment 6 in WAL-0: [header | ...                       in SST files: segment 9 replaces it
 //! ```
 //!
-//! A segment grows until the previous one is flushed, however long that takes, so writers never wait for a flush.
-//! Recovery therefore needs only the last two segments. Checksums cover the segment and record numbers, which
-//! distinguishes a record from old data in a recycled file.
+//! A segment grows until the previous one is flushed, however long that takes, so writers never wait for a flush. At
+//! most the last two segments hold unflushed records, and recovery reads only those. Checksums cover the segment and
+//! record numbers, which distinguishes a record from old data in a recycled file.
 //!
 //! Records are buffered in memory until a sync. A killed process thus loses unsynced records, as a power cut does, and
 //! what remains is always a prefix of the writes. Each record also stores how many records were synced when it was
-//! written. A corrupt record that a later record counts as synced is reported as damage, not treated as a torn tail.
+//! written. If a later record shows that a corrupt record had been synced, a torn write cannot be the cause, and the
+//! corruption is reported as damage.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -40,14 +41,14 @@ const FILES: u64 = 3;
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// A file that grew beyond this size while flushes lagged is truncated to it when it is recycled.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
-/// Maximum size of buffered records that can move to a new segment, since writers wait while their checksums are
-/// recomputed. With more, the current segment continues.
+/// Maximum size of buffered records that are carried over into a new segment. Their checksums must be recomputed for
+/// the new segment number, which blocks writers. If more is buffered, the switch to a new segment is postponed.
 const MAX_MOVED_BYTES: usize = 32 << 20;
 
 pub struct Wal {
-    /// Locked before `tail`, and held during disk I/O.
+    /// The WAL files. This lock is taken before `tail`, and is held during disk I/O.
     files: Mutex<Files>,
-    /// Never held during disk I/O.
+    /// The end of the log, where records are added. This lock is never held during disk I/O.
     tail: Mutex<Tail>,
     segment_bytes: AtomicU64,
     /// Number of records that are synced.
@@ -64,13 +65,13 @@ struct Files {
     spare: Vec<u8>,
     /// The sync function. Tests replace it to count or delay syncs.
     sync: fn(&File) -> io::Result<()>,
-    /// A write or a sync failed, so the contents of the files are unknown.
+    /// True after a write or a sync failed, which leaves the contents of the files unknown.
     failed: bool,
 }
 
 /// The end of the log. Adding a record requires its lock.
 pub struct Tail {
-    /// Header of the present segment.
+    /// Header of the current segment.
     header: Header,
     /// Number of records in all segments.
     records: u64,
@@ -122,7 +123,8 @@ impl WalFiles {
             if next.is_some_and(|end| end <= flushed) {
                 continue;
             }
-            // Sync first: a killed process's records may not be durable yet, and their effects are about to be flushed.
+            // Sync the WAL file before replaying it. A killed process may have left its records unsynced, and the
+            // replayed writes are about to be flushed to SST files.
             let synced = File::open(path).and_then(|file| file.sync_data());
             synced.map_err(|error| failed("sync", &error))?;
             let content = std::fs::read(path).map_err(|error| failed("read", &error))?;
@@ -147,14 +149,16 @@ impl WalFiles {
         Ok(flushed)
     }
 
-    /// Starts a new segment after the first `records` records, all of which are in SST files.
+    /// Opens the WAL for writing, in a new segment. `records` is the number of records written so far, which must all
+    /// be flushed to SST files.
     pub fn begin(self, records: u64) -> Result<Wal, EngineError> {
         self.begin_with(records, File::sync_data)
     }
 
     fn begin_with(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
-        // A crash may have lost the header of the segment after the last one but kept its records. They are in the file
-        // used next, so skip that segment number to invalidate their checksums.
+        // A crash may have kept the records of a new segment but lost its header. Those stale records are in the file
+        // that is used next. Record checksums cover the segment number, so skipping that segment's number makes them
+        // invalid.
         let segment = self.segments.last().map_or(1, |(last, _)| last.segment + 1 + FILES);
         let header = Header { segment, records, needs_previous: false };
         let open = [const { None }; FILES as usize];
@@ -195,7 +199,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Bytes of the present segment.
+    /// Returns the size of the current segment in bytes.
     pub fn segment_bytes(&self) -> u64 {
         self.segment_bytes.load(Ordering::Relaxed)
     }
@@ -216,9 +220,9 @@ impl Wal {
         Ok(files.written)
     }
 
-    /// Tries to start the next segment after the last synced record, and returns true on success. Fails if the current
-    /// segment has written but unsynced records. All earlier segments must be flushed, because recovery reads only the
-    /// last two.
+    /// Tries to start the next segment after the last synced record, and returns true on success. Fails if records were
+    /// written to the current segment's file but not yet synced. The caller must first flush all earlier segments to
+    /// SST files, because recovery reads only the last two segments.
     pub fn next_segment(&self) -> bool {
         let files = self.files.lock();
         let mut tail = self.tail.lock();
@@ -271,8 +275,8 @@ impl Files {
         Ok(header.segment)
     }
 
-    /// Writes records of a segment, and its header if they are the first. The order on disk does not matter, because
-    /// recovery ignores a segment without a header.
+    /// Writes records to a segment's file, preceded by the header if they are the segment's first. Header and records
+    /// may reach the disk in either order, because recovery ignores a segment without a header.
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
         self.with_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {

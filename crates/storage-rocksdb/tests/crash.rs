@@ -36,7 +36,7 @@ fn prefix(engine: &RocksEngine, written: u32) -> u32 {
     kept
 }
 
-/// Returns the active WAL file: the one with the highest segment number, which follows the format tag in the header.
+/// Returns the active WAL file: the one with the highest segment number. That number is in bytes 8 to 15 of the file.
 fn wal(folder: &Path) -> PathBuf {
     let logs = files(folder).into_iter().filter(|path| path.file_name().unwrap().to_str().unwrap().starts_with("WAL-"));
     let segment = |path: &PathBuf| u64::from_le_bytes(fs::read(path).unwrap()[8..16].try_into().unwrap());
@@ -80,7 +80,7 @@ struct Running {
     engine: RocksEngine,
     /// Content of the `SYNCED` file after the first sync.
     record: Vec<u8>,
-    /// Length of the log after the first sync and after the second.
+    /// Length of the WAL file after the first sync (`synced`) and after the second (`written`).
     synced: u64,
     written: u64,
 }
@@ -143,7 +143,7 @@ fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
     let mut synced = 0;
     for number in 0..400 {
         write(&engine, number);
-        // Segments switch only at a sync, so they grow long during stretches without one.
+        // A new WAL segment starts only at a sync. Sync irregularly, so that some segments grow long.
         if number % 100 < 50 && number % 23 == 0 {
             engine.sync().unwrap();
             synced = number + 1;

@@ -18,14 +18,14 @@ use tempfile::TempDir;
 type Key = (Family, Vec<u8>);
 type Contents = BTreeMap<Key, Vec<u8>>;
 
-/// A killed store and what was written to it.
+/// The files of a store whose process was killed, and the synced data that they must hold.
 struct Sample {
     folder: TempDir,
     synced: Contents,
 }
 
-/// Returns options with short segments, to cause flushes, and without compaction, which could make a corrupted file
-/// obsolete.
+/// Returns options with short WAL segments, to cause flushes. Compaction is in effect disabled, because it could
+/// replace the file that a test has corrupted.
 fn options() -> RocksOptions {
     RocksOptions {
         segment_size_bytes: 64 << 10,
@@ -57,7 +57,7 @@ impl Sample {
     fn new() -> Sample {
         let running = empty_folder();
         let mut synced = Contents::new();
-        // Two earlier processes, which flushed everything when they ended.
+        // Simulate two earlier processes that used the store. Each flushes all its writes when the engine is dropped.
         for process in 0..2 {
             let engine = open(running.path()).1.unwrap();
             write(&engine, process * 200..process * 200 + 200, &mut synced);
@@ -67,8 +67,8 @@ impl Sample {
         install(&engine, &mut synced);
         let before = tables(&engine);
         write(&engine, 400..800, &mut synced);
-        // The WAL segment is full, so this sync starts a flush. The manifest lists the new SST file before the final
-        // sync.
+        // The WAL segment is full, so this sync starts a flush. Wait for the new SST files and sync again, so that the
+        // recorded manifest includes them.
         engine.sync().unwrap();
         let begun = Instant::now();
         while tables(&engine).iter().zip(&before).any(|(now, before)| now == before) {
@@ -163,7 +163,7 @@ fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Copies the store once everything is synced and every SST file in the folder is live.
+/// Copies the store once all writes are synced and the folder holds no unfinished or obsolete SST file.
 fn at_rest(engine: &RocksEngine, folder: &Path) -> TempDir {
     let begun = Instant::now();
     loop {
@@ -272,7 +272,8 @@ fn corrupt_sst_file_is_detected() {
         for damage in cuts(length, 3) {
             assert!(sample.notices(&file, &damage), "{}: {damage:?}", file.display());
         }
-        // Some bytes of an SST file only speed up reads, so not every flip is detected.
+        // Some bytes of an SST file only speed up reads and do not affect the data. So not every flipped bit is
+        // detected.
         let noticed = flips(length, 12).filter(|damage| sample.notices(&file, damage)).count();
         assert!(noticed >= 12, "{}: {noticed} flips were noticed", file.display());
     }
@@ -349,7 +350,8 @@ fn corruption_found_by_compaction_fails_the_next_write() {
         if let Err(refused) = engine.write(batch).and_then(|()| engine.sync()) {
             break refused;
         }
-        // Each flush makes two files, and the newest may still be written.
+        // Each flush creates two SST files, and the newest may be incomplete. Wait for four, then corrupt the larger of
+        // the first two.
         if !damaged && let [first, second, _, _, ..] = &files(folder.path(), ".sst")[..] {
             let state = [first, second].map(|name| folder.path().join(name));
             let state = state.iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();

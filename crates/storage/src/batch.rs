@@ -86,7 +86,7 @@ enum Kind {
     Put,
     Delete,
     DeleteRange,
-    /// A put whose record holds only the key.
+    /// A put whose large value is not copied into the batch's buffer, but kept by reference in `shared`.
     SharedPut,
 }
 

@@ -44,8 +44,8 @@ pub enum EngineError {
     /// Physical corruption: the data read differs from the data written. The finder reports it to [`Engine::damage`].
     #[error("stored data is damaged: {0}")]
     Damaged(String),
-    /// The data is intact but cannot be decoded: a newer version or a bug wrote it. Every replica would hold the same
-    /// data, so the store does not count as damaged.
+    /// The data is intact but cannot be decoded: a newer version or a bug wrote it. The store does not count as
+    /// damaged, because rebuilding it from other replicas would bring back the same data.
     #[error("stored data has a form that this version does not know: {0}")]
     Foreign(String),
     /// A key put into a [`Staging`] is out of order or out of range. Nothing was changed.
@@ -94,8 +94,8 @@ pub trait Engine: EngineView + 'static {
         Ok(())
     }
 
-    /// Starts staging new contents that will replace `range`. The range's end must not be a valid key of any owner,
-    /// because an engine may treat it as inclusive when it checks for overlaps.
+    /// Starts collecting new contents that will atomically replace `range`. The range's end must not be a key that
+    /// could ever be stored, because an engine may treat the end as inclusive when it checks for overlaps.
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError>;
 
     /// A view that later writes do not change. Holding one for long keeps old data on disk.

@@ -302,9 +302,9 @@ impl Drop for ScanPin<'_> {
 struct Store {
     /// One map for each family.
     families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
-    /// Changes that a crash may undo or a view may not see yet, oldest first.
+    /// Changes that are unsynced or newer than some open view, oldest first. A crash may undo the unsynced ones.
     changes: VecDeque<Change>,
-    /// Sequence of the newest batch; each batch takes the next one.
+    /// Sequence number of the newest batch. Each batch increments it.
     written: u64,
     /// Sequence number of the last synced batch.
     synced: u64,
@@ -452,7 +452,7 @@ impl Store {
     }
 
     fn unpin(&mut self, moment: StoreVersion) {
-        // A crash has already cleared all older pins.
+        // If the store has crashed since this pin was taken, the crash has already removed the pin.
         if moment.crashes != self.crashes {
             return;
         }

@@ -15,14 +15,14 @@ const MAX_READING_AGE: Duration = Duration::from_secs(600);
 /// The last wall clock time that one node reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The peer's wall clock time, which lags by the message's one-way delay. Stored as an absolute time, not as an
-    /// offset, so that a jump of our own wall clock does not affect it.
+    /// The peer's wall clock time when it sent the message, so it is behind by the network delay. Stored as an absolute
+    /// time, not as an offset from our clock, so that a jump of our own wall clock does not affect it.
     pub wall: Timestamp,
     /// Time of receipt, on our monotonic clock.
     pub heard: Duration,
 }
 
-/// The last reading of every node that talks to this one. Cheap to share.
+/// The last wall clock time reported by each connected node. Cheap to share.
 pub struct PeerClocks {
     clock: Arc<dyn Clock>,
     readings: Mutex<BTreeMap<NodeUuid, ClockReading>>,
@@ -33,13 +33,13 @@ impl PeerClocks {
         Arc::new(PeerClocks { clock, readings: Mutex::default() })
     }
 
-    /// The last reading of one node; none if it was silent for ten minutes.
+    /// Returns the last clock reading of one node, or `None` if the node has been silent for ten minutes.
     pub fn reading(&self, node: NodeUuid) -> Option<ClockReading> {
         let now = self.clock.monotonic();
         self.readings.lock().get(&node).copied().filter(|reading| is_fresh(reading, now))
     }
 
-    /// The last reading of every node, by uuid.
+    /// Returns the last clock reading of every node, ordered by uuid.
     pub fn readings(&self) -> Vec<(NodeUuid, ClockReading)> {
         let now = self.clock.monotonic();
         let readings = self.readings.lock();

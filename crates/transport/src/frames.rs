@@ -37,7 +37,7 @@ pub(crate) fn call_from_frame(frame: PeerFrame) -> Result<PeerCall, PeerError> {
     })
 }
 
-/// The answer to `request_id`.
+/// Builds the frame that answers the call with id `request_id`.
 pub(crate) fn answer_frame(request_id: u64, answer: Result<bytes::Bytes, PeerError>) -> PeerFrame {
     let content = match answer {
         Ok(body) => Content::Body(body),
@@ -79,7 +79,8 @@ pub(crate) fn clock_message(own: Timestamp) -> MuxMessage {
     MuxMessage { hello: None, frames: Vec::new(), clock: Some(PeerClock { wall_ms: own.0 }) }
 }
 
-/// Packs `first` and whatever else waits in `queue`, up to `limit` bytes. `into_frame` may drop an element.
+/// Builds one gRPC message from `first` and the elements waiting in `queue`, up to `limit` bytes. An element is skipped
+/// if `into_frame` returns `None` for it.
 pub(crate) fn pack<T>(
     first: T,
     queue: &mut mpsc::Receiver<T>,

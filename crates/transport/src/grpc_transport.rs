@@ -19,7 +19,7 @@ use crate::handshake::LocalIdentity;
 use crate::link::{Link, LinkContext, LinkHandle, Outgoing, wait};
 use crate::options::{MAX_BODY_BYTES, PeerTransportOptions};
 
-/// Sends calls to peers, and owns every task of the transport, also those of the answering side.
+/// Sends calls to peers. Owns every task of the transport, including those that serve incoming calls.
 pub struct GrpcTransport {
     lanes: Arc<Lanes>,
     context: Arc<LinkContext>,
@@ -33,7 +33,8 @@ type LaneKey = (String, Option<NodeUuid>, Lane);
 type Lanes = Mutex<HashMap<LaneKey, LinkHandle>>;
 
 impl GrpcTransport {
-    /// Must be called within the runtime that is to carry peer traffic; it should not carry requests of clients.
+    /// Creates the transport. Call this within the tokio runtime that will handle peer traffic. That runtime should not
+    /// also serve client requests.
     pub fn new(options: PeerTransportOptions, identity: Arc<LocalIdentity>, clock: Arc<dyn Clock>) -> Arc<Self> {
         let cancelled = CancellationToken::new();
         Arc::new(GrpcTransport {
@@ -62,7 +63,7 @@ impl GrpcTransport {
         *self.addresses.lock() = addresses.into_iter().collect();
     }
 
-    /// Ends every lane and every stream that peers have opened, and waits for their tasks.
+    /// Closes all outgoing and incoming peer streams, and waits for their tasks.
     pub async fn shutdown(&self) {
         self.context.cancelled.cancel();
         self.tasks.close();
@@ -92,7 +93,8 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_unwanted().await;
                     let mut lanes = all.lock();
-                    // Calls are queued under this lock, so none can arrive between the check and the removal.
+                    // Calls are queued under this lock, so no call can arrive between checking that the queue is empty
+                    // and removing the stream.
                     if link.is_finished() {
                         lanes.remove(&key);
                         return;

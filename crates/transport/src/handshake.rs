@@ -62,8 +62,8 @@ impl LocalIdentity {
         }
     }
 
-    /// Checks the caller's hello, including that this is the node it meant to reach. Returns the caller's id and the
-    /// lane.
+    /// Checks the caller's hello message, including that the caller meant to reach this node. Returns the caller's id
+    /// and the stream's traffic class.
     pub(crate) fn accept(&self, hello: &PeerHello) -> Result<(NodeUuid, Lane), HandshakeError> {
         let caller = self.check_common(hello)?;
         match optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {

@@ -4,8 +4,8 @@
 //!  unused ──call──► connecting ──► up ──lost──► down ──call, after a pause──► connecting
 //!                        └─────failed──────────►┘
 //! ```
-//! Calls wait only during the first connection attempt. While the lane is down they fail at once, so callers never wait
-//! for a dead node. A lane reconnects only when there are calls for it.
+//! Calls wait only during the first connection attempt. While the stream is down they fail at once, so callers never
+//! wait for a dead node. A stream reconnects only when there are calls for it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(crate) struct Outgoing {
     pub answer: oneshot::Sender<Answer>,
 }
 
-/// Handle through which callers queue calls on a lane.
+/// Handle through which callers queue calls on one stream to a peer.
 pub(crate) struct LinkHandle {
     queue: mpsc::Sender<Outgoing>,
     state: Arc<LinkState>,
@@ -44,14 +44,14 @@ pub(crate) struct LinkHandle {
 
 #[derive(Default)]
 struct LinkState {
-    /// The error that took the lane down. `None` while it is unused, connecting for the first time, or up.
+    /// The error that took the stream down. `None` while it is unused, connecting for the first time, or up.
     down: Mutex<Option<PeerError>>,
     /// Notified on every call, to trigger a connection attempt.
     wanted: Notify,
 }
 
 impl LinkHandle {
-    /// Queues a call. Fails immediately if the lane is down or its queue is full.
+    /// Queues a call. Fails immediately if the stream is down or its queue is full.
     pub fn send(&self, outgoing: Outgoing) -> Result<(), PeerError> {
         self.state.wanted.notify_one();
         if let Some(reason) = self.state.down.lock().clone() {
@@ -64,7 +64,7 @@ impl LinkHandle {
     }
 }
 
-/// State shared by all lanes of a transport.
+/// State shared by all peer streams of a transport.
 pub(crate) struct LinkContext {
     pub options: PeerTransportOptions,
     pub identity: Arc<LocalIdentity>,
@@ -88,13 +88,13 @@ impl Link {
         (LinkHandle { queue: sender, state: state.clone() }, Link { target, lane, context, queue, state })
     }
 
-    /// Serves the lane until the transport stops, or until the lane has been down and unused for `forget_after`.
+    /// Runs the stream until the transport stops, or until the stream has been down and unused for `forget_after`.
     pub async fn serve_until_unwanted(&mut self) {
         let cancelled = self.context.cancelled.clone();
         cancelled.run_until_cancelled(self.serve()).await;
     }
 
-    /// True if the lane's task can end: the transport has stopped, or no call was queued in the meantime.
+    /// True if the stream's task can end: the transport has stopped, or no call is queued.
     pub fn is_finished(&self) -> bool {
         self.context.cancelled.is_cancelled() || self.queue.is_empty()
     }
@@ -120,7 +120,7 @@ impl Link {
     }
 
     fn fail_queued(&mut self, reason: PeerError) {
-        // Mark the lane as down first, so that new calls are rejected while the queue is drained.
+        // Mark the stream as down first, so that new calls are rejected while the queue is drained.
         *self.state.down.lock() = Some(reason.clone());
         while let Ok(outgoing) = self.queue.try_recv() {
             // The caller may have stopped waiting.
@@ -185,7 +185,8 @@ impl Link {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
             status = receive_answers(&mut line.inbound, line.peer, &pending, &context.clocks) => self.lost(status),
         };
-        // Mark the lane as down before failing the pending calls, so that an immediate retry is not queued.
+        // Mark the stream as down before failing the pending calls, so that an immediate retry fails too instead of
+        // being queued.
         *self.state.down.lock() = Some(reason.clone());
         pending.fail(&reason);
         reason
@@ -212,7 +213,8 @@ impl PeerConnection {
     }
 }
 
-/// Sends the queued calls in batches. On the control lane, also sends this node's wall clock time periodically.
+/// Sends the queued calls in batches. On the stream for votes and heartbeats (`Lane::Control`), also sends this node's
+/// wall clock time periodically.
 async fn send_calls(
     queue: &mut mpsc::Receiver<Outgoing>,
     outbound: &mpsc::Sender<MuxMessage>,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use conclave_network::Network;
 
-/// Maximum size of a call's body; a larger call is rejected before it is sent. Fits the largest unary request as a log
-/// entry, plus the overhead of the entry and the call.
+/// Maximum size of a call's body; a larger call is rejected before it is sent. Large enough for an append that carries
+/// the largest unary client request as one log entry, including all overhead.
 pub const MAX_BODY_BYTES: usize = (4 << 20) + (512 << 10);
 
 /// Maximum size of one gRPC message: the largest body plus a full batch of small frames. Earlier versions accept the
@@ -22,9 +22,10 @@ pub struct PeerTransportOptions {
     pub keepalive_timeout: Duration,
     /// Minimum and maximum reconnect delay; the delay doubles after each attempt. Default 20 ms and 1 s.
     pub backoff: (Duration, Duration),
-    /// Maximum number of frames queued on one lane to one node. More are rejected as busy. 64 to 1,024, default 1,024.
+    /// Maximum number of frames queued on one stream to one node. More are rejected as busy. 64 to 1,024, default
+    /// 1,024.
     pub queue_frames: usize,
-    /// Maximum number of unanswered calls on one lane to one node. Default 8,192: two for each of 4,096 groups.
+    /// Maximum number of unanswered calls on one stream to one node. Default 8,192: two for each of 4,096 groups.
     pub pending_calls: usize,
     /// Size at which no more frames are added to a message. Default 256 KiB: amortises the overhead without blocking
     /// the stream for long.
@@ -37,7 +38,7 @@ pub struct PeerTransportOptions {
     pub stream_bytes: usize,
     /// Interval at which a node sends its wall clock time to peers. Default 1 s.
     pub clock_interval: Duration,
-    /// Time after which a lane that is down and has no calls is removed. Default 10 min.
+    /// Time after which the state of a peer stream is removed, if the stream is down and has no calls. Default 10 min.
     pub forget_after: Duration,
     /// Network used to connect to peers. Default: the system's TCP.
     pub network: Network,

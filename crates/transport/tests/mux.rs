@@ -34,7 +34,10 @@ impl Clock for Skewed {
     }
 }
 
-/// Echoes request bodies. Group 3 delays earlier calls more, group 9 blocks on `gate`, and group 8 is refused.
+/// Test handler that echoes request bodies. Three groups behave specially:
+/// - Group 3 delays earlier calls longer than later ones, to provoke reordering.
+/// - Group 8 refuses all calls.
+/// - Group 9 blocks until `gate` has a permit.
 struct Echo {
     gate: Semaphore,
     seen: Mutex<Vec<(GroupId, Bytes)>>,
@@ -181,7 +184,8 @@ async fn the_senders_queue_is_bounded() {
     let connect_timeout = Duration::from_millis(200);
     let options = PeerTransportOptions { queue_frames: 64, connect_timeout, ..PeerTransportOptions::default() };
     let ann = Node::start(ANN, 0, options).await;
-    // Accepts connections and never answers, so the first attempt goes on while calls queue up.
+    // This listener accepts connections but never answers. The first connection attempt therefore hangs while calls
+    // queue up.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = PeerAddress { node: None, address: silent.local_addr().unwrap().to_string() };
     let calls: Vec<_> =

@@ -1,12 +1,13 @@
 //! Handles a node that registers with an empty store after losing its previous one.
 //!
-//! The lost replicas had voted and acknowledged entries, so their ids must not be reused. Each gets a new id, at the
-//! same position in its shard's row, and is rebuilt from its peers. Messages addressed to the old ids get no answer.
+//! The lost replicas had voted and acknowledged entries, and an empty replica under the same id would have forgotten
+//! those promises. So each lost replica gets a new id, at the same position in its shard's replica list, and is rebuilt
+//! from its peers. Messages addressed to the old ids get no answer.
 //!
-//! A shard that is still being created keeps its row until it is active. Its Raft group is initialized with the members
-//! in this row, and two initializations with different members would create two groups. So the initial members never
-//! change, and lost replicas are replaced once the group is known to have started. Until then the shard has
-//! acknowledged no write.
+//! A shard that is still being created keeps its replica list until it is active. Its Raft group is initialized with
+//! the members in this list, and two initializations with different members would create two groups. So the initial
+//! members never change, and lost replicas are replaced once the group is known to have started. Until then the shard
+//! has acknowledged no write.
 
 use std::collections::BTreeMap;
 

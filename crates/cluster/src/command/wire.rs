@@ -140,7 +140,7 @@ mod tests {
     fn unknown_commands_are_refused_not_skipped() {
         let refused = MetaCommand::decode(&wire::MetaCommand { command: None }.encode_to_vec());
         assert_eq!(refused.unwrap_err().field, "command");
-        // A field number that a later version may use.
+        // A command with a protobuf field number that is unknown now, but that a later version may use.
         assert_eq!(MetaCommand::decode(&[0xf2, 0x07, 0x00]).unwrap_err().field, "command");
         assert_eq!(MetaCommand::decode(&[0xff]).unwrap_err().field, "command");
         let level = FeatureLevel(FeatureLevel::LATEST.0 + 1);

@@ -82,7 +82,8 @@ impl FolderRecord {
             Some(number) => number.parse().ok().filter(|number| *number > FIRST_STORE).ok_or("store")?,
             None => FIRST_STORE,
         };
-        // Older folders lack this field. Such a folder had a store if it records a cluster.
+        // Identity files of older versions lack `store_begun`. If such a file records a cluster id, its first store had
+        // been created.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
         Ok(FolderRecord {
             node: fact(facts, "node").ok_or("node")?,

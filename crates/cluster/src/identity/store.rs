@@ -3,14 +3,14 @@
 //! ```text
 //!  store N, begun ──condemn──► store N, condemned ──succeed──► store M, not begun ──begin──► store M, begun
 //! ```
-//! Each arrow is one durable change of the identity file; after a crash before an arrow, the step is repeated. A store
-//! is marked as begun after it is created and before its first write. From then on a missing store means data loss, not
-//! a first start. Store numbers never decrease, so each replica can be tied to the store it was assigned to. A
-//! condemnation is never overwritten, because every writer of the file locks the whole record.
+//! Each arrow is one durable change of the identity file. A step that a crash interrupts is repeated. A store is marked
+//! as begun after it is created and before its first write. From then on a missing store means data loss, not a first
+//! start. Store numbers never decrease, so a number identifies the store that a replica was assigned to. Every writer
+//! of the identity file locks the whole record, so a concurrent update cannot erase the "condemned" flag.
 //!
-//! M is the current Unix time in seconds, or N+1 if that is greater. N+1 alone could be a number that the cluster
-//! already knows, if the identity file was restored from an old copy. The cluster would then mistake an empty store for
-//! one that holds acknowledged writes.
+//! The new store's number M is the current Unix time in seconds, or N+1 if that is greater. N+1 alone could be a number
+//! that the cluster already knows, if the identity file was restored from an old copy. The cluster would then mistake
+//! an empty store for one that holds acknowledged writes.
 
 use std::fs;
 use std::io;

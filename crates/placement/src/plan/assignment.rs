@@ -12,11 +12,11 @@ pub(super) struct Assignment {
     bound: Vec<usize>,
 }
 
-/// Returns the candidate nodes for a shard, best first. Arguments: its current nodes, the shard, the node it would give
-/// up.
+/// Returns the candidate nodes for a shard, best first. The arguments are the shard's current nodes, the shard, and the
+/// node that the shard would leave, if any.
 pub(super) type Options<'a> = dyn Fn(&[usize], usize, Option<usize>) -> Vec<usize> + 'a;
 
-/// One edge of the augmenting path: `shard` would move to the reached node from `given_up`.
+/// One move in a chain of exchanges: `shard` would leave node `given_up` for the node that the search has reached.
 struct Step {
     shard: usize,
     given_up: Option<usize>,
@@ -52,7 +52,8 @@ impl Assignment {
     pub(super) fn place(&mut self, shard: usize, options: &Options<'_>) -> bool {
         let mut reached: BTreeMap<usize, Step> = BTreeMap::new();
         let mut open = VecDeque::new();
-        // A shard moves at most once per chain: two moves might each be valid alone but not together.
+        // Move each shard at most once in a chain of exchanges. Two moves of one shard might each be valid alone but
+        // not together.
         let mut exchanged = BTreeSet::from([shard]);
         let reach = |reached: &mut BTreeMap<usize, Step>, open: &mut VecDeque<usize>, shard: usize, given_up| {
             for node in options(&self.shards[shard], shard, given_up) {

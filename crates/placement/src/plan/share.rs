@@ -39,7 +39,8 @@ mod tests {
 
     #[test]
     fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
-        // 300 replicas: the heavy node can hold 100, the others share 200.
+        // The heavy node is capped at 100 of the 300 replicas. The other three share 200, and each one's bound is 1.15
+        // times its share.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);
     }
 

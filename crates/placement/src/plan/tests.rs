@@ -126,7 +126,7 @@ proptest! {
         prop_assert!(moved(&before, &after) <= fair_share, "{} of {fair_share}", moved(&before, &after));
     }
 
-    /// Only what the lost node held moves.
+    /// When a node is lost, at most 25% more replicas move than that node held.
     #[test]
     fn losing_a_node_moves_little_more_than_its_replicas(count in 4..12_u8) {
         let nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
@@ -151,7 +151,8 @@ fn three_zones_hold_one_replica_each() {
 
 #[test]
 fn load_bound_takes_priority_over_zone_spread() {
-    // One node alone in its zone: spreading every shard over two zones would give it all of them.
+    // Node 0 is alone in its zone. Spreading every shard over both zones would put a replica of every shard on node 0,
+    // which exceeds its load bound.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();
     let input = PlanInput { replication: 2, ..input(nodes, 128) };
     let plan = planned(&input);

@@ -21,8 +21,8 @@ use crate::{Committed, LOCAL_CLASS, RaftOptions, Reply, StateMachine, StateMachi
 
 const GROUP: GroupId = GroupId(5);
 
-/// Counts entries with a read-modify-write of a local key, which no real state machine should do. A failure of mutual
-/// exclusion then shows as a lost count.
+/// A state machine that counts entries by a read-modify-write of a key that local writes also change. No real state
+/// machine should do this. If apply and a local write ever overlap, an increment is lost.
 struct Tally(Arc<dyn Engine>);
 
 impl StateMachine for Tally {

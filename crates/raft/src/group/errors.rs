@@ -8,13 +8,13 @@ use crate::PeerAddress;
 /// Error of a proposal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Never appended: safe to propose elsewhere.
+    /// This replica is not the leader. The proposal was not appended, so it is safe to send it to another replica.
     #[error("not the leader")]
     NotLeader { leader: Option<(ReplicaId, PeerAddress)>, term: u64 },
     /// The proposal may or may not commit, now or later.
     #[error("leadership was lost: the proposal may still commit")]
     Unknown,
-    /// Never appended: too many proposals wait for this group.
+    /// Too many proposals are pending in this group. This one was not appended.
     #[error("too many proposals wait")]
     Overloaded,
     /// The replica has stopped; a proposal it had accepted may still commit elsewhere.
@@ -87,7 +87,7 @@ pub enum LocalWriteError {
     /// The `build` closure failed to read its input. Nothing was written.
     #[error("a local write cannot be made: {0}")]
     Build(EngineError),
-    /// The engine failed; the node's log writer fails with it.
+    /// The storage engine failed. The error is also passed to the node's log writer, which treats it as fatal.
     #[error("a local write failed: {0}")]
     Write(EngineError),
 }

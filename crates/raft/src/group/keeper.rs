@@ -1,8 +1,8 @@
 //! The background task of one replica. It publishes leadership changes, triggers a leader's heartbeats, purges the log,
-//! scrubs the log once after startup, and stops the replica if the store is damaged.
+//! verifies the log once after startup, and stops the replica if the store is damaged.
 //!
-//! A leader counts as deposed here once its quorum has been silent long enough for followers to start an election, so
-//! that pending requests fail promptly. openraft itself keeps it as leader until it hears of a new one.
+//! This task treats a leader as deposed once its quorum has been silent long enough for followers to start an election.
+//! Pending requests then fail promptly. openraft itself considers the replica the leader until it hears of a new one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,8 +29,8 @@ use crate::types::Raft;
 /// waiting for this check.
 const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of batches into which a node splits its groups' heartbeats per interval. Heartbeats to the same peer in one
-/// batch share a message, which is the main cost, and no batch is large enough to delay a write.
+/// Number of batches into which a node splits its groups' heartbeats in each interval. Heartbeats to the same peer in
+/// one batch share a gRPC message, so fewer batches cost less. With four, no batch is large enough to delay a write.
 const HEARTBEAT_BATCHES: u32 = 4;
 
 pub(crate) struct Keeper {
@@ -64,7 +64,8 @@ impl Keeper {
         let every = self.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
         let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_BATCHES, every);
-        // Skip missed ticks, so that a late heartbeat does not shift this group out of its batch.
+        // Skip missed ticks instead of shifting the schedule, so that this group's heartbeats stay aligned with the
+        // groups that it shares messages with.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut look = interval(DAMAGE_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -90,8 +91,9 @@ impl Keeper {
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
                 // Periodic wakeup for the damage check: nothing else wakes this task on an idle follower.
                 _ = look.tick() => {}
-                // openraft may skip the heartbeat, for a follower that just got an append or after losing the quorum.
-                // The call fails only when the core has ended, which ends this loop too.
+                // openraft may skip this heartbeat: for a follower that just got an append, or when the leader has lost
+                // its quorum. The error is ignored: it means that openraft's core task has ended, which ends this loop
+                // too.
                 _ = heartbeat.tick(), if self.state.led_since.is_some() => {
                     let _ = self.raft.trigger().heartbeat().await;
                 }
@@ -121,13 +123,14 @@ impl Keeper {
     /// Shuts the replica down. On a damaged store it must neither vote nor lead, even if its own data looks intact.
     async fn abandon(&self) {
         tracing::error!(group = self.log.group.0, replica = self.replica.0, "stopped: the store is damaged");
-        // Fails only when the core has ended.
+        // The error is ignored: it only means that openraft's core task has already ended.
         let _ = self.raft.shutdown().await;
     }
 
     async fn scrub(&mut self) {
         match self.scrub.step() {
-            // The scrub has now measured the entries written before this start, so check the log size limit.
+            // The scrub has measured the entries that existed at startup. The log's full size is now known, so compact
+            // the log if it is over the limit.
             Ok(()) if self.scrub.is_done() => {
                 let most = self.options.keep_log_bytes.saturating_add(self.options.compact_after_bytes);
                 if self.log.known_bytes() > most {
@@ -192,15 +195,18 @@ impl Keeper {
         silent < self.silence_limit()
     }
 
-    /// Returns how long the quorum may be silent before this replica stops acting as leader.
+    /// Returns how long the quorum may be silent before this replica stops acting as leader: one lease plus one
+    /// heartbeat interval.
     ///
-    /// Followers start an election only after one lease plus an election timeout, which is at least two heartbeats. The
-    /// limit is checked once per heartbeat, so it is reached before a new leader can exist.
+    /// The limit is checked once per heartbeat, so this replica notices within one lease plus two heartbeats. Followers
+    /// start an election only after one lease plus an election timeout, and that timeout is at least two heartbeats. So
+    /// this replica stops acting as leader before a new leader can exist.
     fn silence_limit(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
-    /// Triggers a log compaction if one is due. It records the applied index, so that earlier entries can be purged.
+    /// Triggers a log compaction if one is due. Compaction only records the applied index, which allows the entries
+    /// before it to be purged.
     async fn compact_if_due(&mut self) {
         let due = self.applied.borrow().compactions_due;
         if due == self.state.compactions {
@@ -211,14 +217,15 @@ impl Keeper {
     }
 
     async fn compact(&mut self) {
-        // Fails only when the core has ended, which ends this loop too.
+        // The trigger fails only if openraft's core task has ended, and then this background task ends too.
         self.state.purge_due = self.raft.trigger().snapshot().await.is_ok();
     }
 
-    /// On a leader, updates the fully replicated index. Followers receive it with the next append.
+    /// On a leader, updates the fully replicated index, below which every replica has the log. Followers receive it
+    /// with the next append.
     ///
-    /// It is capped at the commit index, because an uncommitted entry may still be replaced by one that the replicas do
-    /// not have.
+    /// The index is capped at the commit index, because an uncommitted entry may still be replaced by one that the
+    /// replicas do not have.
     fn update_fully_replicated_index(&self) {
         if self.state.led_since.is_none() {
             return;
@@ -229,10 +236,11 @@ impl Keeper {
         self.log.update_fully_replicated_index(held.unwrap_or(0).min(end_of(metrics.local_committed)));
     }
 
-    /// Purges the log, keeping the entries that some replica lacks, up to a limit in entries and a limit in bytes.
+    /// Purges the log, but keeps entries that some replica still lacks. The kept entries are limited both in number and
+    /// in bytes.
     ///
-    /// Both limits are applied here and not in openraft: its purge target must never decrease, and two separate rules
-    /// would alternate.
+    /// Both limits are applied here, not in openraft. openraft's purge index must never decrease, and it would move
+    /// back and forth if openraft set it by one limit and this code by the other.
     async fn purge(&mut self) {
         self.state.purge_due = false;
         let compacted_end = end_of(self.raft.data_metrics().borrow_watched().snapshot);

@@ -20,7 +20,8 @@ pub enum Leadership {
         term: u64,
         leader: Option<(ReplicaId, PeerAddress)>,
     },
-    /// This replica leads and has applied an entry of its own term, so its state holds every acknowledged write.
+    /// This replica leads and has applied an entry of its own term. That entry follows all entries committed in earlier
+    /// terms, so the state holds every acknowledged write.
     Leader {
         term: LeaderTerm,
     },

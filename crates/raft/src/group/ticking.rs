@@ -1,9 +1,10 @@
 //! Decides when a replica needs openraft's tick timer.
 //!
 //! openraft wakes every replica 25 times a second to check whether a heartbeat or an election is due. With 64 groups
-//! that cost a third of a core on three idle hosts (bench/README.md). Neither check needs the timer: the replica's
-//! background task triggers a leader's heartbeats, and a follower that has just heard from its leader cannot start an
-//! election for one lease plus an election timeout. So the timer runs only while the leader is silent.
+//! that cost a third of a core on three idle hosts (bench/README.md). Most of these wakeups are unnecessary. A leader's
+//! heartbeats are triggered by the replica's own background task. A follower that has just heard from its leader cannot
+//! start an election until the leader's lease and an election timeout have passed. So the timer runs only while the
+//! leader is silent.
 
 use std::time::Duration;
 

@@ -47,7 +47,7 @@ pub(crate) enum PartOutcome {
     Complete(SnapshotMeta, SnapshotState),
     /// The transfer failed. The sender may start a new one.
     Restart(&'static str),
-    /// Another transfer is under way.
+    /// This node is already receiving another snapshot.
     Busy,
     /// The store failed to stage the part.
     Failed(EngineError),
@@ -142,7 +142,8 @@ impl Incoming {
         self.present.take_if(|present| present.transfer.group == group);
     }
 
-    /// True if a transfer to another replica is active. A new transfer to the same replica supersedes the old one.
+    /// True if this node is already receiving a snapshot for a different replica. An active transfer to the same
+    /// replica does not count, because the new transfer supersedes it.
     fn is_taken(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         self.present.as_ref().is_some_and(|present| {
             let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);

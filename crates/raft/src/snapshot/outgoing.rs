@@ -11,12 +11,12 @@ use super::{HASH_SEED, encode_pair};
 use crate::keys;
 use crate::limits::MAX_SNAPSHOT_PART_BYTES;
 
-/// One part, ready to send. The last may be empty.
+/// One part of a snapshot, ready to send. The last part may be empty.
 pub(crate) struct Part {
     pub(crate) sequence: u64,
     pub(crate) pairs: Bytes,
     pub(crate) checksum: u32,
-    /// Hash and bytes of the whole snapshot; only in the last part.
+    /// Hash and total size in bytes of the whole snapshot. Set only in the last part.
     pub(crate) end: Option<(u64, u64)>,
 }
 
@@ -35,7 +35,7 @@ impl Parts {
         Parts { view, rest, sequence: 0, hash: Xxh3::with_seed(HASH_SEED), total_bytes: 0 }
     }
 
-    /// The next part; none after the last.
+    /// Returns the next part of the snapshot, or `None` after the last part.
     pub(crate) fn next_part(&mut self) -> Result<Option<Part>, EngineError> {
         let Some(range) = self.rest.take() else { return Ok(None) };
         let mut pairs = Vec::new();

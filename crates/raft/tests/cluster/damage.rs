@@ -159,7 +159,8 @@ async fn damage_anywhere_stops_every_replica_of_the_store() {
     assert_silent(&cluster, 1).await;
 }
 
-/// A follower on a damaged store must stop even though no request reaches its data.
+/// A follower on a damaged store must stop, even if the damage is in another group's data and the follower never reads
+/// it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
@@ -182,8 +183,8 @@ async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
     let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
     assert_eq!(propose(&cluster.group(leader), UNACCEPTABLE).await, Err(ProposeError::Unknown));
-    // The entry commits again under the next leader. After that, no majority is left to announce the commit to the
-    // third replica.
+    // The next leader commits the bad entry too, and stops when applying it. With two replicas stopped, the third may
+    // never learn of the commit, so expect only a majority to stop.
     let stopped = || {
         let is_stopped = |replica: &u64| *cluster.group(*replica).leadership().borrow() == Leadership::Stopped;
         cluster.running().into_iter().filter(is_stopped).collect::<Vec<_>>()

@@ -126,7 +126,8 @@ async fn followers_of_several_groups_catch_up_together() {
     for (number, group) in groups.iter().enumerate() {
         cluster.until("a leader", || leader_of(&cluster, *group).is_some()).await;
         let leader = cluster.group_of(leader_of(&cluster, *group).expect("just seen"), *group);
-        // Groups of very different sizes compete for the node's single incoming snapshot slot.
+        // Give the groups very different snapshot sizes. The restarted node receives only one snapshot at a time, so
+        // the transfers compete.
         let payload = "x".repeat(1 << (2 * number + 6));
         for _ in 0..60 {
             propose(&leader, &payload).await.expect("the leader stays");
@@ -213,10 +214,11 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
     }
 }
 
-/// A follower delays entries before appending them, because it cannot reject them later. Heartbeats are not delayed.
+/// A follower whose store is overloaded waits before appending entries, because it cannot reject an entry once it is
+/// appended. It still answers heartbeats at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_under_write_pressure_delays_entries_without_an_election() {
-    // The leader keeps its whole log, so it sends no snapshot instead.
+    // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.
     let (compact_after_entries, compact_after_bytes) = (1 << 40, 1 << 40);
     let options = RaftOptions { compact_after_entries, compact_after_bytes, ..RaftOptions::for_tests() };
     let cluster = Cluster::start(3, options).await;

@@ -28,7 +28,8 @@ async fn leadership_moves_without_an_election_timeout() {
     let target = cluster.group(before).transfer_leader().await.expect("followers have the whole log");
     let took = begun.elapsed();
     assert_ne!(target, ReplicaId(before));
-    // The shortest election would take a lease and a timeout: 1.5 s.
+    // An election would take at least 1.5 s (leader lease plus election timeout), so a faster change shows that none
+    // was held.
     assert!(took < Duration::from_millis(500), "took {took:?}");
     let (after, _) = cluster.leader_of(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");

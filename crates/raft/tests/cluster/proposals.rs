@@ -92,8 +92,9 @@ async fn proposals_are_applied_in_the_order_they_were_begun() {
     assert_eq!(applied, payloads);
 }
 
-/// A leader with an expired lease rejects one entry, then accepts the next in the same term once a follower has
-/// answered. So `begin` must report the rejection before the caller begins another proposal.
+/// A leader with an expired lease rejects one proposal, but accepts the next in the same term once a follower has
+/// answered. A caller could then see a later proposal applied without an earlier one. So `begin` must report the
+/// rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
 async fn begin_succeeds_only_for_proposals_that_are_in_the_log() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;

@@ -45,15 +45,15 @@ async fn log_is_purged_at_the_byte_limit() {
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
     let (leader, _) = cluster.leader().await;
-    // Kill a follower so that it lacks all entries. Otherwise none would be retained.
+    // Kill a follower so that it lacks all entries. The log retains entries only for replicas that lack them.
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.kill(away).await;
     let mut last = 0;
     for _ in 0..40 {
         last = propose(&cluster.group(leader), &large).await.expect("the leader stays");
     }
-    // 40 entries are 10 MiB. A purge keeps 2 MiB, and less than 4 MiB plus 1 MiB of rounding accumulates until the next
-    // one.
+    // The 40 entries total 10 MiB. A purge keeps 2 MiB (8 entries), plus up to 1 MiB of rounding. Less than 4 MiB is
+    // added before the next purge. So 8 to 28 entries remain.
     for replica in cluster.running() {
         let purged = || cluster.group(replica).status().purged.map_or(0, |purged| last.saturating_sub(purged));
         cluster.until("a purge", || (8..=28).contains(&purged())).await;
@@ -89,7 +89,8 @@ async fn only_fully_replicated_entries_are_purged() {
     assert_eq!(cluster.network.calls(SNAPSHOT_PART), 0, "the log is enough");
 }
 
-/// The replica restarts too often for any single run to reach the log size limit.
+/// The replica restarts so often that the entries appended between two restarts never reach the log size limit on their
+/// own.
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_at_the_byte_limit_across_restarts() {
     let options = RaftOptions {
@@ -109,7 +110,8 @@ async fn log_is_purged_at_the_byte_limit_across_restarts() {
         let engine = cluster.kill(1).await;
         cluster.open(1, engine).await;
     }
-    // 36 entries are 9 MiB, which the replica learns only from scrubbing the log at startup.
+    // The 36 entries total 9 MiB, which is over the limit. The replica learns this size only by reading its whole log
+    // at startup, and must then purge.
     cluster.until("a purge", || cluster.group(1).status().purged.is_some_and(|purged| purged > 20)).await;
 }
 

@@ -14,8 +14,8 @@ use rocksdb::{DB, FlushOptions};
 use super::{RocksEngine, progress};
 
 const LEVEL_0_FILES: &CStr = c"rocksdb.num-files-at-level0";
-/// Time for which a pressure measurement stays valid. Syncs refresh it, so async tasks wait for RocksDB's lock only
-/// when there are no syncs.
+/// Minimum time between two measurements of write pressure. Measuring takes RocksDB's internal lock, so it is normally
+/// done as part of a sync. Async tasks read the cached value, and measure only if it is older than `ASKED_AFTER`.
 const MEASURED_FOR: Duration = Duration::from_millis(20);
 const ASKED_AFTER: Duration = Duration::from_millis(200);
 
@@ -57,7 +57,7 @@ impl RocksEngine {
         self.flush_with(&options)
     }
 
-    /// Flushes everything that was written before the call.
+    /// Flushes all writes made before the call to SST files, and waits until that is done.
     pub(crate) fn flush(&self) -> Result<(), EngineError> {
         self.flush_with(&FlushOptions::default())
     }
@@ -86,7 +86,7 @@ impl RocksEngine {
     }
 
     fn measure_pressure(&self) -> f64 {
-        // Errors can be ignored here, because the store's next write will fail too.
+        // Treat an error as no pressure. The failure is not hidden, because the store's next write will fail too.
         let pressure = self.pressure_now().unwrap_or(0.0);
         *self.measured.lock() = Measured { pressure, at: Some(Instant::now()) };
         pressure

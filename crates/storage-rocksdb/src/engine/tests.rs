@@ -16,7 +16,7 @@ fn killed(folder: &Path) -> tempfile::TempDir {
     left
 }
 
-/// Writes as a replica does: an item and the applied position are one batch.
+/// Simulates applying a log entry: writes a queue item and the applied index in one batch.
 fn apply(engine: &RocksEngine, entry: u64) {
     let mut batch = WriteBatch::new();
     batch.put(Family::State, [b"item", &entry.to_be_bytes()[..]].concat(), b"");
@@ -25,7 +25,8 @@ fn apply(engine: &RocksEngine, entry: u64) {
     engine.write(batch).unwrap();
 }
 
-/// RocksDB flushes by itself once a full disk has space again, including writes that the WAL has not synced.
+/// After a disk-full error, RocksDB flushes by itself once there is space again. The SST files can then hold writes
+/// that our WAL has not synced.
 #[test]
 fn store_with_sst_files_ahead_of_its_wal_recovers_a_prefix_of_writes() {
     let folder = tempfile::tempdir().unwrap();
@@ -135,7 +136,8 @@ fn reclaim_frees_the_space_of_deleted_keys_and_keeps_the_rest() {
     assert_eq!(engine.scan(Family::State, all).count() as u64, left);
 }
 
-/// Simulates a host that only handles sends: it deletes stored retry results, whose keys are adjacent.
+/// Simulates a host that only handles sends. It adds many new keys, and deletes the results that it had stored to
+/// answer retries. The deleted keys are adjacent.
 #[test]
 fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,12 +1,15 @@
 //! Format of a WAL record: a length, a checksum, and a RocksDB write batch.
 //!
-//! A batch begins with eight bytes for a sequence number, which RocksDB sets when it applies the batch. The WAL reuses
-//! them for two four-byte values: the low bits of the record's number, and the number of earlier records that were
-//! still unsynced. Version 0.1.0 wrote zeros there, which carry no information.
+//! A batch begins with eight bytes for a sequence number. RocksDB sets them only when it applies the batch, so the WAL
+//! can store two four-byte values there:
+//! - the low bits of the record's number
+//! - the number of earlier records that were still unsynced when this one was written
+//!
+//! Version 0.1.0 wrote zeros in these eight bytes, so its records carry neither value.
 
-/// Length and checksum before each batch.
+/// Size of the length and checksum that precede the batch in each record.
 const HEAD_BYTES: usize = 8;
-/// Sequence number and count, with which a batch begins.
+/// Size of the header of a RocksDB write batch: sequence number and operation count.
 const BATCH_HEAD_BYTES: usize = 12;
 const MARK_BYTES: usize = 8;
 
@@ -39,8 +42,8 @@ impl<'a> Records<'a> {
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };
             let Some((number, unsynced)) = mark(behind) else { return false };
-            // The offset limits how many records can lie in between, which rules out most wrong offsets without a
-            // checksum.
+            // Records have a minimum size, so only so many fit before offset `at`. This rejects most false matches
+            // without computing a checksum.
             let distance = number.wrapping_sub(missing as u32);
             let is_synced = unsynced < distance && distance as usize <= at / (HEAD_BYTES + BATCH_HEAD_BYTES);
             is_synced && self.whole(head, behind, missing + u64::from(distance)).is_some()

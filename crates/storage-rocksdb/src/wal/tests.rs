@@ -109,7 +109,7 @@ fn wal_continues_after_a_crash_without_its_unsynced_records() {
             add(&wal, &batch(written));
         }
         assert_eq!(wal.sync().unwrap(), written);
-        // The process ends before a sync.
+        // This record is never synced, so it is lost when the WAL is dropped.
         add(&wal, b"undone");
     }
     assert_eq!(replayed(folder.path()).unwrap().len(), 5);
@@ -133,14 +133,15 @@ fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let found = WalFiles::read(folder.path()).unwrap();
     assert_eq!(found.replay(0, |_, _| Ok(())).unwrap(), 1);
     let wal = found.begin(1).unwrap();
-    // Same length as the lost record, so that the other lost records would line up after it.
+    // The new record has the same length as the lost one that it overwrites. The other lost records then follow it
+    // exactly, and must still not be replayed.
     add(&wal, &batch(5));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), [batch(5)]);
 }
 
-/// After corrupting any byte, replay returns a prefix of the writes or reports damage. A synced record is lost silently
-/// only if no record follows it.
+/// After any one byte is corrupted, replay returns a prefix of the writes or reports damage. Only the last record can
+/// be lost without a report, because its corruption looks like a write torn by a power cut.
 #[test]
 fn wal_corruption_is_detected_unless_it_looks_like_a_torn_tail() {
     let folder = tempfile::tempdir().unwrap();

@@ -10,13 +10,14 @@ use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, Stagin
 
 use super::{OpenStore, keys, pairs, range, write};
 
-/// Numbers of staged pairs, each of about 1 KiB: a small staging, and one of several MiB.
+/// Numbers of key-value pairs to stage, each of about 1 KiB. One case is tiny, and the other amounts to several MiB.
 const SIZES: [u32; 2] = [3, 5_000];
 
 const BEFORE: &[u8] = &[1, 0xff];
 const AFTER: &[u8] = &[3];
 
-/// Returns the range that the tests replace. `[2, 0xff]` is not a stored key.
+/// Returns the range that the tests replace. Its end, `[2, 0xff]`, is never stored as a key, as `Engine::stage`
+/// requires.
 fn replaced() -> KeyRange {
     range(&[2], &[2, 0xff])
 }
