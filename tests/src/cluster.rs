@@ -318,8 +318,8 @@ impl Cluster {
         Ok(table)
     }
 
-    /// Waits for the latest feature level. A new cluster runs at the first level, with smaller limits, for a few
-    /// seconds.
+    /// Waits until the cluster has enabled the latest feature level. For its first few seconds, a new cluster runs at
+    /// the first level, which has smaller limits.
     pub async fn reach_latest_level(&self) -> Result<()> {
         eventually("the latest feature level", || async {
             let level = self.table().await?.feature_level;

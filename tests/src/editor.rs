@@ -1,7 +1,8 @@
 //! Clients that edit a document concurrently, each with its own Yjs replica.
 //!
 //! An author pushes edits through a session and applies the updates from its subscription. A reader only applies
-//! updates. Both use only the public protocol: updates, states split into parts, and `Live`.
+//! updates. Both use only the public protocol: updates, document states split into parts, and the `Live` frame that
+//! marks the end of catching up.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use crate::trace::{AuthoredEdit, ConcurrentTrace, Patch};
 /// Time for which a stream tries to reconnect. Longer than any fault that a test injects.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
 
-/// An author that receives nothing for this long fails, on the assumption that an update or reply was lost.
+/// Time after which an author that receives nothing fails the test. Such a silence is taken to mean that an update or
+/// reply was lost.
 const STILL_FOR: Duration = Duration::from_secs(30);
 
 /// Applies the patches to a replica in one transaction and returns the update.
@@ -39,8 +41,8 @@ pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
     replica.edit(ROOT, &edits).context("an edit does not fit the replica's text")
 }
 
-/// Replays a trace of one or two authors locally and returns the final document. Each author edits a separate replica,
-/// which holds the other author's edits that the trace says were seen.
+/// Replays a trace of one or two authors locally and returns the final document. Each author edits a separate copy.
+/// Before each edit, that copy receives the other author's edits that were visible when the edit was recorded.
 pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
     let authors = 0..trace.authors.len();
     let mut copies: Vec<Replica> = authors.clone().map(|author| Replica::new(YjsClient(author as u64 + 1))).collect();
@@ -70,8 +72,9 @@ pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
     Ok(whole.diff(&Clocks::new())?)
 }
 
-/// Pushes an author's edits through a session, pipelined as far as the session allows. Each edit is made when the
-/// replica holds exactly the updates that the author had seen. Later updates from other authors are buffered.
+/// Pushes an author's recorded edits through a session, pipelined as far as the session allows. Before each edit,
+/// applies exactly those updates of other authors that were visible when the edit was recorded. Updates that arrive
+/// earlier than needed are buffered.
 pub async fn type_as(
     session: &Session,
     document: &str,
@@ -86,7 +89,8 @@ pub async fn type_as(
     let mut replies = FuturesOrdered::new();
     let mut remaining = edits.iter().peekable();
     while remaining.peek().is_some() || !replies.is_empty() {
-        // Number of the other author's edits that the next edit depends on. The trace has two authors.
+        // Number of the other author's edits that must be applied before the next edit. This code assumes a trace with
+        // two authors.
         let needed = remaining.peek().map(|next| next.after.iter().sum::<usize>() - next.after[author]);
         while needed.is_some_and(|needed| merged < needed)
             && let Some(update) = waiting.pop_front()

@@ -19,7 +19,8 @@ const WITHIN: Duration = Duration::from_secs(180);
 const LAST_LINES: usize = 30;
 /// Timeout for all replicas to catch up. Even an empty replica needs only seconds.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
-/// Maximum number of attempts to make a host the leader. Each has about an even chance, and usually one is enough.
+/// Maximum number of attempts to make a host the leader. Each attempt succeeds about half of the time, and usually one
+/// is enough.
 const LEAD_ATTEMPTS: usize = 12;
 
 /// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
@@ -113,8 +114,10 @@ impl Site {
         eventually("a stop at the crash point", look).await
     }
 
-    /// Makes `host` the leader of a room's shard: stops the third host, then the leader, which hands over to `host`.
-    /// All hosts must be running. Waits first until all replicas have caught up.
+    /// Makes `host` the leader of a room's shard. All hosts must be running.
+    ///
+    /// Waits until all replicas have caught up, and stops the host that is neither `host` nor the leader. Then stops
+    /// the leader gracefully, which can hand over only to `host`. Restarts both stopped hosts.
     pub async fn make_leader(&mut self, host: usize, room: &str) -> Result<()> {
         for _ in 0..LEAD_ATTEMPTS {
             self.wait_until_replicated(REPLICATED_WITHIN).await?;

@@ -102,7 +102,7 @@ impl Ledger {
         Ok(book.highest_revision())
     }
 
-    /// Longest time between two acknowledgements of one room since the last call.
+    /// Returns the longest time that any room went without an acknowledged write since the previous call.
     pub fn longest_pause(&self) -> Duration {
         self.books.iter().map(|book| lock(book).take_longest_pause()).max().unwrap_or_default()
     }

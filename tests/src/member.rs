@@ -26,7 +26,8 @@ use conclave_workload::news::{Assembly, News, ROOT, news};
 /// Interval between two actions of one member.
 const PACE: Duration = Duration::from_millis(40);
 
-/// Final state of the room after all members have stopped. A member must reach it before it exits.
+/// Final state of the room after all members have stopped writing. Each member keeps receiving until its own view
+/// matches this state.
 #[derive(Debug, Clone)]
 pub struct Complete {
     pub last_message: u64,
@@ -104,7 +105,8 @@ impl Member {
         }
     }
 
-    /// Acts until `until`, signals `stopped`, and keeps receiving until it has reached the room's final state.
+    /// Performs random actions until the time `until`, and then signals `stopped`. Keeps receiving until this member's
+    /// view matches the room's final state.
     pub async fn live(
         mut self,
         until: Instant,
@@ -232,7 +234,8 @@ impl Member {
     fn send(&mut self, session: &Session) {
         let to = match self.dice.roll(3) {
             0 => Vec::new(),
-            // A recipient may have just left. The response reports that, and the test accepts it.
+            // A chosen recipient may have just left the room. The response reports that, and the test does not treat it
+            // as a failure.
             some => (0..some).map(|_| name_of(self.dice.roll(self.others))).collect(),
         };
         let message = Some(NewMessage { r#type: "wave".into(), body: self.name.clone().into(), ..Default::default() });
@@ -256,8 +259,8 @@ impl Member {
         Ok(())
     }
 
-    /// Records a message. A message posted in an earlier session may arrive again through the subscription after its
-    /// reply.
+    /// Records a message under its revision. The same message may be recorded twice: a member learns of its own post
+    /// from the reply, and may receive it again through the subscription of a later session.
     fn remember(&mut self, revision: u64, body: Bytes) -> Result<()> {
         let known = self.messages.insert(revision, body.clone());
         ensure!(known.is_none_or(|known| known == body), "{}: two messages at revision {revision}", self.name);

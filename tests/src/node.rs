@@ -200,7 +200,7 @@ pub struct EditorOptions<'a> {
 /// Status of an editor, without the potentially large text.
 #[derive(Debug, Clone, Deserialize)]
 pub struct EditorStatus {
-    /// Length of the text, in the units that Yjs counts.
+    /// Length of the text as Yjs counts it, in UTF-16 units.
     pub length: usize,
     pub synced: bool,
     /// Number of changes not yet known to be durable. Only Hocuspocus counts them.
@@ -421,7 +421,8 @@ impl Editor {
                     ensure!(line["answer"] == command["do"], "another answer: {line}");
                     return Ok(line);
                 }
-                // Drop a `changed` event if the response already includes that change.
+                // Buffer the event, except a `changed` event during `read` or `look`, whose response already includes
+                // that change.
                 if !(line["event"] == "changed" && (command["do"] == "read" || command["do"] == "look")) {
                     self.events.push_back(line);
                 }

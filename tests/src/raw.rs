@@ -18,8 +18,8 @@ use tonic::{Request, Status, Streaming};
 
 /// Maximum size of a response that a test reads.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
-/// Capacity of the outgoing frame queue. It exceeds any flow-control window, so that a test never waits for the cluster
-/// to read.
+/// Capacity of the outgoing frame queue. It exceeds any flow-control window, so a test can queue all its frames even if
+/// the cluster does not read them.
 const FRAMES_WAITING: usize = 4_096;
 
 /// One connection. Clients derived from it with the `with_` methods share the connection.

@@ -56,7 +56,7 @@ impl Sending {
         eventually("acknowledged items", look).await
     }
 
-    /// Stops sending after the item in flight, and returns all receipts.
+    /// Stops sending once the item in flight is acknowledged, and returns the record of all acknowledged items.
     pub async fn take_back(self) -> Result<Receipts> {
         // A failed task has dropped the receiver. The next line returns its error.
         let _ = self.taken_back.send(());
@@ -166,7 +166,8 @@ impl Receipts {
             if page.is_empty() {
                 break;
             }
-            // Ack each page: a queue limits the number of leased items, and a fast machine sends more than that.
+            // Ack each page before receiving the next. A queue limits how many items may be leased at once, and on a
+            // fast machine the test sends more items than that limit.
             self.ack_page(number, &page).await?;
             deliveries.extend(page);
         }

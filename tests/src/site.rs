@@ -65,12 +65,13 @@ pub struct Layout {
     pub clocks: Clocks,
 }
 
-/// Size of a host's disk. The image is sparse. After a full disk, RocksDB resumes by itself only when 64 GiB are free,
-/// which never happens on a smaller disk.
+/// Size of a host's disk image, which is a sparse file. It must exceed 64 GiB: after the disk was full, RocksDB resumes
+/// writing by itself only when that much space is free.
 pub const IMAGE_MIB: u64 = 80 << 10;
 
 impl Layout {
-    /// Returns a layout with shared disk, network and clock. It supports only kills, pauses and file damage.
+    /// Returns a layout in which all hosts share the machine's disk, network and clock. The only possible faults are
+    /// kills, pauses and file damage.
     pub fn plain(hosts: usize, shards: u16) -> Layout {
         Layout { hosts, shards, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::Shared }
     }
@@ -90,7 +91,10 @@ impl Layout {
     }
 }
 
-/// Fields are dropped in this order, so the processes end before their disks, network and clocks are removed.
+/// A test cluster together with its disks, network and clocks.
+///
+/// The field order matters: fields are dropped in order, so the processes end before their disks, network and clocks
+/// are removed.
 pub struct Site {
     cluster: Cluster,
     supervisor: Supervisor,
@@ -240,8 +244,10 @@ impl Site {
         self.disk(host)?.free()
     }
 
-    /// Damages a file of a stopped host. Returns `None` if the host has no such file. First reverts any flipped bit
-    /// that remains on another host, because three replicas are not guaranteed to survive damage on two hosts at once.
+    /// Damages a file of a stopped host. Returns `None` if the host has no such file.
+    ///
+    /// First reverts any flipped bit that remains on another host. Otherwise two of the three replicas could be damaged
+    /// at once, which Conclave does not guarantee to survive.
     pub fn damage(&mut self, host: usize, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
         ensure!(!self.cluster.is_host_running(host), "host {host} runs: its files are not to be touched");
         for (_, hidden) in self.damages.extract_if(.., |(damaged, _)| *damaged != host) {

@@ -16,8 +16,8 @@ use crate::cluster::{CLUSTER_TOKEN, Cluster};
 
 /// Timeout of a status request to a running host.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Time allowed for followers to catch up. They learn of a commit up to 100 ms after the leader, so under load they
-/// always lag.
+/// Time allowed for followers to catch up. Followers learn of a commit up to 100 ms after the leader, so under load
+/// they are always slightly behind.
 const FOLLOWERS_APPLY_WITHIN: Duration = Duration::from_millis(250);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -60,7 +60,7 @@ async fn all_agree(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> R
     agree(&table.meta_replicas, None, &now, reached).context("the metadata group")
 }
 
-/// Returns the highest last log index of the only shard across all hosts.
+/// Returns the highest index in the Raft log of any host. The cluster must have exactly one shard.
 pub async fn log_end(cluster: &Cluster) -> Result<u64> {
     let mut end = 0;
     for host in 0..cluster.hosts() {

@@ -1,7 +1,7 @@
-//! A TCP proxy in front of a host that flips bits in marked message bodies.
+//! A TCP proxy in front of a host. It flips bits in message bodies that contain a marker.
 //!
-//! The TCP checksum misses about one damaged segment in 65,536, and a switch or network card with bad memory damages
-//! many.
+//! This simulates corruption in transit. The TCP checksum misses about one damaged segment in 65,536, and a switch or
+//! network card with bad memory damages many segments.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,9 +2,11 @@
 //! history.
 //!
 //! A seed determines the faults, their hosts and their durations. Process timing is not deterministic, so a seed
-//! repeats a run only approximately. Faults also hit a majority or all hosts, because acknowledged writes must survive
-//! that. Only file damage is restricted: no store is damaged while another is being rebuilt, because losing a majority
-//! of copies loses data.
+//! repeats a run only approximately.
+//!
+//! Some faults hit a majority of hosts or all of them, and acknowledged writes must survive those too. The exception is
+//! file damage: no store is damaged while another is being rebuilt. Two damaged stores would be a majority of the
+//! copies, and data would be lost.
 //!
 //! [`schedule`] chooses the next fault, [`stage`] injects it, [`outage`] computes outage times from the history, and
 //! [`report`] formats the result.
@@ -31,7 +33,7 @@ use report::Summary;
 use schedule::Schedule;
 use stage::FaultInjector;
 
-/// Number of rooms under load. With four shards, most shards get a room.
+/// Number of rooms under load. They are enough to put load on most of the four shards.
 const ROOMS: usize = 4;
 const PARTICIPANTS: usize = 4;
 /// Time without faults at the start and at the end of a run.
@@ -40,12 +42,13 @@ const CALM: Duration = Duration::from_secs(4);
 const LOOK: Duration = Duration::from_millis(100);
 /// A run must average at least one fault per this many seconds. A run with fewer proves too little.
 const SECONDS_PER_FAULT: u64 = 8;
-/// Number of sends of the largest items while a disk is full: about twice the size of a log segment. Starting the next
-/// segment needs space for the SST files of the current one.
+/// Number of sends of maximum-size items while a disk is full. Together they are about twice the size of a write-ahead
+/// log segment, and so force a new segment. Starting a new segment flushes the current one to SST files, which needs
+/// disk space.
 const SENDS_ON_A_FULL_DISK: u32 = 24;
 /// Minimum number of large items per minute.
 const LARGE_ITEMS_PER_MINUTE: u64 = 10;
-/// A run must have one full disk, and one full disk followed by a kill, per this many seconds.
+/// Once per this many seconds, a run must inject each of two faults: a full disk, and a full disk followed by a kill.
 const SECONDS_PER_FULL_DISK: u64 = 300;
 /// Minimum number of operations of each kind per second, despite the faults.
 const OPERATIONS_PER_SECOND: u64 = 2;
@@ -115,7 +118,8 @@ async fn act(
         let is_whole = schedule.needs_full_replication() && stage.is_calm() && stage.is_whole().await;
         if let Some(choice) = schedule.choose(&stage.situation(&leaders, is_whole)) {
             if choice.kind.fills_a_disk() {
-                // All shards of a host share its log, so any room will do.
+                // Send large items to make the host need disk space. Any room will do, because all shards of a host
+                // share one write-ahead log.
                 workload.send_much(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
             }
             stage.inflict(choice, &leaders).await?;

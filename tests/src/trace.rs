@@ -41,8 +41,8 @@ pub struct ConcurrentTrace {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthoredEdit {
-    /// Number of edits of each author that the text held when this edit was made. The positions refer to exactly that
-    /// text.
+    /// For each author, the number of that author's edits that were in the text when this edit was made. The positions
+    /// in `patches` refer to exactly that text.
     pub after: Vec<usize>,
     pub patches: Vec<Patch>,
 }

@@ -23,7 +23,8 @@ use crate::trace::{Patch, Text, Transaction};
 const RECEIVE_ITEMS: u32 = 128;
 /// Long-poll timeout of one receive.
 const RECEIVE_WAIT: Duration = Duration::from_secs(1);
-/// Lease duration. It outlasts any injected fault, so a second delivery of an item is a bug.
+/// Lease duration. It is longer than any injected fault, so no lease expires during a test. A second delivery of an
+/// item is therefore a bug.
 const LEASE: Duration = Duration::from_secs(300);
 
 /// Sends each transaction as one item, pipelined as far as the session allows, and checks that the positions are
@@ -79,7 +80,7 @@ pub async fn consume(
             lease: Some(LEASE.try_into()?),
             ..Default::default()
         });
-        // A receive on an empty queue blocks, so record ack responses as they arrive in the meantime.
+        // The receive blocks while the queue is empty. Meanwhile, keep processing the responses to earlier acks.
         let mut receive = std::pin::pin!(receive);
         let received = loop {
             tokio::select! {

@@ -26,7 +26,8 @@ const NAMESPACE: &str = "rooms";
 const KUBERNETES: [&str; 2] = ["1.30", "1.37"];
 /// Resource kinds that are not part of core Kubernetes and so have no schema.
 const WITHOUT_SCHEMA: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
-/// Options that the chart never sets: the token is passed as a file, and every host is one of the initial hosts.
+/// Options that the chart never sets. It passes the token as a file instead. No host needs `host.join`, because every
+/// host is one of the initial hosts.
 const NOT_USED: [&str; 2] = ["cluster.token", "host.join"];
 
 const UNPACK: &str = "
@@ -154,7 +155,8 @@ fn manifests_pass_strict_kubernetes_schema_validation() -> Result<()> {
         let mut command = Command::new(&kit.python);
         command.args(["-m", "kubernetes_validate", "--strict", "-k", version]).arg(golden(case));
         let said = output(&mut command).with_context(|| format!("{case} in Kubernetes {version}"))?;
-        // The validator only warns about a kind without a schema, so check its warnings here.
+        // For a resource kind without a schema, the validator warns but does not fail. Fail here on such a warning,
+        // unless the kind is known to have no schema.
         let has_none = |line: &str| WITHOUT_SCHEMA.iter().any(|kind| line.contains(kind));
         let unknown = said.lines().find(|line| line.contains("WARN") && !has_none(line));
         ensure!(unknown.is_none(), "{case} in Kubernetes {version}: {unknown:?}");
@@ -268,7 +270,8 @@ fn chart_dashboards_equal_those_in_the_deploy_folder() -> Result<()> {
 #[test]
 fn an_upgrade_that_reuses_the_values_of_the_first_release_renders() -> Result<()> {
     let Some(kit) = kit("an_upgrade_that_reuses_the_values_of_the_first_release_renders") else { return Ok(()) };
-    // `--reuse-values` also reuses the old chart's defaults, which had none of these values.
+    // Values that were added after the first release. They are unset in an upgrade with `--reuse-values`, because Helm
+    // then uses the old chart's defaults too.
     let later = [
         "global",
         "image.digest",
@@ -413,8 +416,9 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
     fs::write(&token, CLUSTER_TOKEN)?;
     for case in CASES {
         let manifests = kit.read(&golden(case))?;
-        // With valid settings, each process fails at its first action: the host cannot open its data folder, and the
-        // gateway cannot bind an address that this machine lacks.
+        // Give each process a flag that stops it after it has accepted its settings: the host a data folder that it
+        // cannot open, the gateway an address that it cannot bind. Getting that error proves that the settings were
+        // valid.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),

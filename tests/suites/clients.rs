@@ -26,11 +26,11 @@ use tokio::time::timeout;
 /// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
 /// `tests/clients`.
 const FOLDER: &str = "CONCLAVE_CLIENTS";
-/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If it exists, the build must
-/// have succeeded.
+/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If it exists but the program is
+/// not built, the program failed to compile, and the test fails instead of being skipped.
 const FETCHED: &str = ".fetched";
 const ITEMS: u64 = 600;
-/// Numbers of sent items at which the leader is killed, the leader is restarted, and the gateway is killed.
+/// Points in the test, as numbers of items sent so far: kill the leader, restart it, and kill the gateway.
 const HOST_LOST_AT: u64 = 100;
 const HOST_BACK_AT: u64 = 200;
 const GATEWAY_LOST_AT: u64 = 350;
@@ -38,7 +38,8 @@ const GATEWAY_LOST_AT: u64 = 350;
 const PACKETS_LOST_AT: u64 = 100;
 /// Number of items that a program sends per request.
 const BATCH: u64 = 10;
-/// Time for a keepalive ping after 10 seconds, 5 seconds without an answer, and a new connection.
+/// Timeout for a client to recover from dropped packets. The client sends a keepalive ping after 10 seconds, waits 5
+/// seconds for an answer, and then reconnects.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for a program to exit. It exceeds the program's own timeout, so that the program can report what it waited
 /// for.
@@ -72,7 +73,8 @@ struct ProgramOutput {
     sent: Vec<u64>,
     /// Numbers of the items that were received and acked, with one entry per successful ack.
     received: Vec<u64>,
-    /// Numbers of the posted messages. `followed` holds those that the subscription received.
+    /// Numbers of the messages that the program posted. The next field, `followed`, lists those that its subscription
+    /// received.
     posted: Vec<u64>,
     followed: Vec<u64>,
     /// Number of streams that the program's session used.
@@ -138,7 +140,8 @@ impl Program {
         self.reach(client, PACKETS_LOST_AT).await?;
         drop_packets(gateway)?;
         let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
-        // One batch may have been on its way.
+        // Wait for two more batches. One batch would not prove recovery, because it may have been in flight before
+        // packets were dropped.
         let recovered = timeout(RECOVERS_WITHIN, self.reach(client, sent + 2 * BATCH)).await;
         promise!(recovered.is_ok(), "nothing was sent for {RECOVERS_WITHIN:?} after packets were dropped");
         recovered?
@@ -152,7 +155,8 @@ impl Program {
         self.finish(self.start(folder, &address, &token)?, &client, self.lose(&client, cluster)).await
     }
 
-    /// Runs the program against a separate gateway, so that the observing client keeps its connection.
+    /// Runs the program against a gateway of its own, and drops only that gateway's packets. The test's own client uses
+    /// the other gateway and stays connected.
     async fn run_with_packet_loss(&self, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
         let cluster = cluster.lock().await;
         let client = cluster.client_with_room("watcher", "other").await?;
@@ -187,7 +191,8 @@ impl Program {
         promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
         ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
         ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
-        // Only the gateway's restart may cause a second stream.
+        // Expect two streams: the first one, and a new one after the gateway's restart. The loss of a host must not
+        // break the client's stream.
         promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
         Ok(())
     }

@@ -1,12 +1,13 @@
 //! Tests damaged files: no wrong byte is served, the damaged host repairs itself, and clients are not affected.
 //!
-//! One host at a time is stopped, damaged and restarted. Either the damage is harmless, because it hit data that is
-//! never read or was never synced, or the host discards its store and its peers fill an empty one. The next round
-//! verifies the repaired replicas: while the next victim is down, every write needs the repaired host for its quorum,
-//! and all acknowledged data is read back.
+//! In each round, one host is stopped, damaged and restarted. The damage is harmless if it hit data that is never read
+//! or was never synced. Otherwise the host discards its store, and its peers fill an empty one.
 //!
-//! A flipped bit that the host has not read by then is reverted, because three replicas are not guaranteed to survive
-//! damage on two hosts at once.
+//! The next round stops another host, which also verifies the repair. Every write then needs the repaired host for its
+//! quorum, and all acknowledged data is read back.
+//!
+//! A flipped bit that its host has not read by the next round is reverted. Otherwise two of the three replicas could be
+//! damaged at once, which Conclave does not guarantee to survive.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,15 +21,18 @@ use conclave_tests::site::damage::{Damage, Kind, Part, files, store};
 use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::dice::{Dice, seed_of_run};
 
-/// Number of damages in `cargo xtask test`, at about three seconds each. `cargo xtask damage` defaults to 500.
+/// Number of files that `cargo xtask test` damages, one per round. A round takes about three seconds. `cargo xtask
+/// damage` defaults to 500.
 const DAMAGES: u64 = 60;
 const DAMAGES_VARIABLE: &str = "CONCLAVE_DAMAGES";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
 const ROOMS: usize = 4;
-/// Number of damages per cluster. Each round reads all data, so rounds would otherwise get slower and slower.
+/// Number of rounds before the test starts a new cluster. Each round reads back all data written so far, so rounds on
+/// one cluster get slower and slower.
 const DAMAGES_A_CLUSTER: u64 = 30;
-/// Settings for every second cluster: a log so short that hosts are rebuilt from snapshots, which creates staged files.
+/// Settings for every second cluster. They keep the Raft log so short that hosts are rebuilt from snapshots. Only then
+/// do staged snapshot files exist that the test can damage.
 const SHORT_LOGS: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
 /// Number and size of filler messages, which make a snapshot large enough to be interrupted halfway.
@@ -42,7 +46,7 @@ const STAGED_WITHIN: Duration = Duration::from_secs(10);
 /// Time budget per damage, far above the normal duration on a busy machine.
 const DAMAGE_WITHIN: Duration = Duration::from_secs(20);
 const START_WITHIN: Duration = Duration::from_secs(120);
-/// Each part of a store must be damaged at least once per this many damages.
+/// Each kind of file in a store must be damaged at least once per this many rounds.
 const PARTS_EVERY: u64 = 12;
 
 const KINDS: [Kind; 3] = [Kind::FlipBit, Kind::FlipBit, Kind::Truncate];
@@ -67,7 +71,7 @@ async fn run(damages: u64) -> Result<()> {
     for part in Part::ALL {
         evidence.require(format!("{part:?} damaged"), damages / PARTS_EVERY);
     }
-    // Require fewer of these, because only every second cluster uses snapshots.
+    // Require fewer damaged snapshot files, because only every second cluster uses snapshots.
     evidence.require(format!("{:?} damaged", Part::Staged), damages / PARTS_EVERY / 4);
     let mut left = damages;
     for environment in [&[][..], &SHORT_LOGS].into_iter().cycle() {
@@ -86,7 +90,7 @@ async fn run(damages: u64) -> Result<()> {
     evidence.check()
 }
 
-/// One cluster and its damages.
+/// State of the damage rounds on one cluster.
 struct Run<'a> {
     site: &'a mut Site,
     dice: &'a mut Dice,
@@ -115,7 +119,7 @@ impl Run<'_> {
             self.recover(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
             last = Some(victim);
         }
-        // Stop one more host, to verify the last repaired host too.
+        // Verify the host that was repaired last: with another host stopped, every write needs it for the quorum.
         let witness = self.another(last);
         self.stop(&mut ledger, witness).await?;
         self.site.start_host(witness)?;
@@ -139,7 +143,7 @@ impl Run<'_> {
     async fn damage(&mut self, ledger: &mut Ledger, victim: usize, part: Part) -> Result<Damage> {
         if files(self.site.data(victim), part)?.is_empty() {
             match part {
-                // Replaying the log at startup writes SST files.
+                // To get SST files, restart the host: it writes them when it replays its write-ahead log.
                 Part::Table => {
                     self.site.start_host(victim)?;
                     self.site.wait_until_replicated(REPAIR_WITHIN).await?;
@@ -153,7 +157,8 @@ impl Run<'_> {
         self.site.damage(victim, part, kind, self.dice)?.context("the store has no such file")
     }
 
-    /// Makes a stopped host start an empty store, and kills it once a part of a snapshot is staged.
+    /// Starts a stopped host with its store corrupted, so that it switches to an empty store and receives snapshots.
+    /// Kills the host as soon as a staged snapshot file exists.
     async fn stop_while_filled(&mut self, victim: usize) -> Result<()> {
         let empties = self.site.damage(victim, Part::Current, Kind::Truncate, self.dice)?.context("no database")?;
         let before = store(self.site.data(victim))?;
@@ -165,7 +170,7 @@ impl Run<'_> {
                 "no part of a snapshot came within {STAGED_WITHIN:?} of {empties}"
             );
             self.site.supervise()?;
-            // Poll quickly: a staged part exists only until the next one arrives.
+            // Poll quickly, because a staged snapshot file exists only until the next part of the snapshot arrives.
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         self.site.kill_host(victim)?;

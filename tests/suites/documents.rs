@@ -53,7 +53,8 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
         for typed in typing {
             replicas.push(typed.await??);
         }
-        // An author may lack the others' last updates, so the final state vector is the maximum over all authors.
+        // Compute the final state vector as the maximum over all authors, because each author may still lack the last
+        // updates of the others.
         let mut end = replicas[0].clocks();
         for (client, clock) in replicas.iter().flat_map(|replica| replica.clocks()) {
             let held = end.entry(client).or_default();

@@ -42,7 +42,8 @@ fn uuid() -> String {
     format!("write-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Ranges of store numbers: a host's first store is 1, and a replacement is numbered by its creation time.
+/// Expected store numbers. A host's first store has number 1. A store that replaces it gets a higher number, derived
+/// from its creation time.
 const FIRST: RangeInclusive<u64> = 1..=1;
 const LATER: RangeInclusive<u64> = 2..=u64::MAX;
 
@@ -161,8 +162,8 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
     .await
 }
 
-/// Waits until a data folder records its cluster id. A cluster serves once a majority has the cluster table, so the
-/// last host may lag.
+/// Waits until the cluster id is recorded in a data folder. The cluster already serves when a majority of hosts is
+/// initialised, so the remaining host may record the id later.
 async fn knows_its_cluster(folder: &Path) -> Result<()> {
     eventually("a folder that knows its cluster", || async { identity(folder, "cluster").map(drop) }).await
 }
@@ -189,7 +190,8 @@ async fn a_single_host_that_lost_its_store_refuses_to_start() -> Result<()> {
             let refused = cluster.refused(0).await?;
             says(&refused, &["holds no database, and it did", "this host is its whole cluster", "from a copy"])?;
         }
-        // The refused starts discarded nothing: with the store put back, the host serves again.
+        // Put the store back and check that the host serves all data again. This proves that the failed starts
+        // discarded nothing.
         fs::rename(&aside, &store)?;
         cluster.start_host(0)?;
         ensure!(size(&client).await? == 3, "what was acknowledged is gone");
@@ -229,7 +231,7 @@ async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<(
         cluster.stop_host(2).await?;
         serves_at(&cluster, &address, FIRST).await?;
 
-        // With another host down, every write needs the successor for its quorum.
+        // Kill another host, so that every write needs the new process on the old folder for its quorum.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 15, "not everything acknowledged is there");

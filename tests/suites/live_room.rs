@@ -229,8 +229,9 @@ async fn a_crashed_participant_is_removed_when_its_lease_expires() {
         let lingered = died.elapsed();
         eprintln!("gone {lingered:.2?} after its client was killed, lease {LEASE:?}");
         ensure!(lingered <= LEASE + LEASE_SLACK, "a ghost stayed for {lingered:?}");
-        // A lost connection must not detach the participant, who might reconnect. The last lease renewal came somewhat
-        // before the drop.
+        // The participant must stay listed for a while after its connection is lost, because it might reconnect.
+        // Require only a third of the lease, because the lease was last renewed some time before the connection was
+        // dropped.
         ensure!(lingered >= LEASE / 3, "it was gone after {lingered:?}, before its lease ended");
         Ok(())
     })

@@ -1,8 +1,9 @@
-//! Minimal scenarios in which each planted bug violates a guarantee. The mutation check runs them with the bug enabled.
+//! Minimal scenarios, one for each planted bug: a deliberate bug that the fault-injection build can switch on. The
+//! mutation check runs each scenario with its bug enabled, and expects it to fail.
 //!
-//! Without a planted bug they are ordinary tests. Each names the guarantee that it finds violated, see
-//! [`conclave_tests::violation`]. The bug is enabled only where it should take effect, because a cluster that cannot
-//! even bootstrap would prove nothing.
+//! Without a planted bug they are ordinary tests. A failing scenario names the violated guarantee, see
+//! [`conclave_tests::violation`]. Each scenario enables its bug only at the step that it tests. Otherwise the bug could
+//! keep the cluster from bootstrapping, and that failure would prove nothing.
 
 use std::time::{Duration, SystemTime};
 
@@ -31,7 +32,7 @@ const ROOM: &str = "targets";
 /// Environment that disables the planted bug until a test enables it on a host.
 const NO_BUG: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
 
-/// Returns a layout with one shard, so that the last item sent is the last entry of its log.
+/// Returns a layout with one shard. All writes then share one Raft log, whose last entry is the last item sent.
 fn plain() -> Layout {
     Layout::plain(3, 1)
 }
@@ -139,7 +140,8 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
 /// Catches the planted bug that serves a read without confirming leadership.
 #[test]
 fn a_replica_without_a_majority_answers_no_read() {
-    /// Time for which the host is queried. A started host refuses each read at once.
+    /// Time for which the test keeps sending reads to the isolated host. Once the host has started, it refuses each
+    /// read at once.
     const ASKED_FOR: Duration = Duration::from_secs(4);
     with_faults("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
@@ -179,7 +181,7 @@ fn list_rooms() -> bytes::Bytes {
     ListRoomsRequest::default().encode_to_vec().into()
 }
 
-/// Returns admin claims, signed as a gateway signs them.
+/// Returns the signed admin permissions that a gateway would attach to a request, for calling a host directly.
 async fn claims(site: &Site) -> Result<Vec<u8>> {
     let table = site.cluster().table().await?;
     let key = table.token_keys.values().next().context("the cluster has no token key")?;
@@ -196,8 +198,8 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
     Ok(sign_claims(&secret, &claims, now))
 }
 
-/// Catches the planted bug that keeps leadership across a restart. The election timeout is so long here that the host
-/// restarts before its lease ends.
+/// Catches the planted bug that keeps leadership across a restart. The test sets a long election timeout, so that the
+/// host is back before its leader lease ends.
 #[test]
 fn a_restarted_leader_never_leads_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
@@ -235,7 +237,8 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         let all = [0, 1, 2];
-        // Applied state is not synced, so the last item survives only in the log.
+        // Cut the power of all hosts. The state machine's writes are not synced, so afterwards the last item exists
+        // only in the Raft log.
         site.cut_power(&all)?;
         for host in all {
             site.enable_planted_bug(host);
@@ -249,11 +252,12 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
 #[test]
 fn a_snapshot_corrupted_in_transit_is_refused() {
     const BEHIND: usize = 2;
-    /// Numbers of marked and unmarked items, enough for two log compactions. Only unmarked items remain in the log
-    /// afterwards, so the proxy corrupts no log entries.
+    /// Numbers of items with and without the marker that the proxy corrupts. Together they trigger two log compactions,
+    /// after which the log holds only unmarked items. The proxy therefore corrupts only the snapshot, and no log entry.
     const GENUINE: usize = 150;
     const PLAIN: usize = 70;
-    /// Number of bodies to corrupt: fewer than one snapshot holds, so that the retry arrives intact.
+    /// Number of item bodies that the proxy corrupts. All of them fit into the first snapshot, so the snapshot arrives
+    /// intact when it is sent again.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
     let furnish = |host: usize, place: NodeConfig| {
@@ -273,7 +277,8 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
             receipts.send_body(format!("item {number} is genuine").into()).await?;
         }
         receipts.send(PLAIN).await?;
-        // An append in flight to the lagging host delays the log purge until that append has failed.
+        // Keep sending until the other hosts have purged the entries that the stopped host needs. An append that is
+        // still in flight to the stopped host delays the purge until the append fails.
         while !have_purged_past(site.cluster(), &[0, 1], end).await? {
             receipts.send(1).await?;
         }

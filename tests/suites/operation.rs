@@ -294,7 +294,8 @@ async fn sigterm_hands_over_leadership_without_breaking_sessions() -> Result<()>
         let mut replies = FuturesOrdered::new();
         let mut sent = 0_u64;
         let mut answered = 0_u64;
-        // Send until the host has exited, and then long enough for an election pause to show.
+        // Keep sending until the host has exited, and for a while longer, so that the test would also notice a pause
+        // caused by an election.
         let mut stopping = Box::pin(async { cluster.stop_host(leader).await.map(|()| Instant::now()) });
         let mut stopped_at = None;
         while stopped_at.is_none_or(|at: Instant| at.elapsed() < PAUSE_LIMIT) {

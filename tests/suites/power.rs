@@ -1,10 +1,10 @@
-//! Tests power cuts under load: every acknowledged write survives, whichever hosts lose power and whenever.
+//! Tests power cuts under load: every acknowledged write survives, no matter which hosts lose power or when.
 //!
 //! Each host has its own disk, and a power cut discards all unsynced data on it. A third of the cuts hit one host, a
 //! third a majority, and a third all hosts at once. Some cuts hit hosts that are still starting.
 //!
-//! Two loads run. The ledger's writes are compared with the cluster after each cut. The other load uses every feature
-//! of rooms, and its history is checked at the end.
+//! Two loads run. The first (`Ledger`) records its acknowledged writes, which are compared with the cluster's data
+//! after each cut. The second uses every feature of rooms, and its history is checked at the end.
 
 use std::time::Duration;
 
@@ -22,19 +22,20 @@ const CUTS: u64 = 20;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
-/// Number of rooms that the ledger writes to, enough to cover most shards.
+/// Number of rooms for the load that is verified after each power cut. They are enough to cover most shards.
 const ROOMS: usize = 6;
-/// Number of rooms of the load whose history is checked at the end.
+/// Number of rooms for the second load, whose history is checked at the end of the test.
 const CHECKED_ROOMS: usize = 2;
-/// Minimum number of operations of each kind per cut, so that the checker has enough to check.
+/// Minimum number of operations of each kind per power cut. With fewer, the history check would prove too little.
 const OPERATIONS_A_CUT: u64 = 2;
-/// The load must send at least one item of 1 KiB or more per this many cuts.
+/// The load must send at least one large item (1 KiB or more) per this many power cuts.
 const CUTS_A_LARGE_ITEM: u64 = 2;
-/// Maximum random delay from resumed writes to the next cut. It is long enough for flushes and filesystem writeback.
+/// Maximum random delay between writes resuming and the next power cut. It is long enough for RocksDB flushes and
+/// filesystem writeback to happen in between.
 const LONGEST_CALM: Duration = Duration::from_millis(1_500);
 /// Maximum random delay from a restart to a repeated cut, which hits hosts during log replay and elections.
 const LONGEST_RECOVERY: Duration = Duration::from_millis(1_000);
-/// On average, one in this many cuts is repeated while the hosts are starting.
+/// On average, one in this many power cuts is followed by a second cut while the hosts are still starting.
 const RECOVERY_EVERY: usize = 4;
 /// Timeout for writes to resume after all hosts are restarted.
 const SERVE_WITHIN: Duration = Duration::from_secs(20);

@@ -31,9 +31,11 @@ const GROUPS: u64 = 3;
 const KILL_AFTER: usize = 120;
 const MAX_ATTEMPTS: u32 = 3;
 const DELAY: Duration = Duration::from_secs(4);
-/// Tolerance for early delivery: the allowed clock difference between two leaders.
+/// Maximum time by which a delayed item may be delivered early. It equals the allowed clock difference between the old
+/// and the new leader.
 const EARLY_AT_MOST: Duration = Duration::from_secs(2);
-/// Lease duration. It is short, so that deliveries lost with the leader are repeated within the test.
+/// Lease duration. A delivery that is lost when the leader dies is repeated after its lease expires, so the lease is
+/// short enough to expire within the test.
 const LEASE: Duration = Duration::from_secs(5);
 const WINDOW: u32 = 32;
 /// Timeout of one send attempt, after which the same request is sent again.
@@ -87,7 +89,7 @@ async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     Ok(began)
 }
 
-/// A pending ack or nack. It yields the item's number, and true if an ack took effect.
+/// A pending ack or nack. It yields the item's number and a flag, which is true only for an ack that took effect.
 type Settling = BoxFuture<'static, (u64, Result<bool, ClientError>)>;
 
 /// A streaming consumer that processes several items concurrently.
@@ -130,7 +132,8 @@ impl Worker {
                     }
                 }
                 _ = look.tick(), if self.counted.len() == good => {
-                    // Only poison items remain, and each of their deliveries is nacked.
+                    // All good items are acked. Keep nacking the remaining (poison) items until they are dead-lettered
+                    // and the queue is empty.
                     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;
                     if queue.queue.context("no queue")?.size == 0 {
                         break;

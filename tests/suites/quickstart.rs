@@ -25,7 +25,8 @@ const BUILDS: [&str; 3] = ["cargo xtask dev", "cargo xtask test", "cargo xtask t
 /// Script that builds the release archive and the Debian package.
 const PACK: &str = "deploy/package/build.sh";
 
-/// Lock held while a page's commands run, because they name ports.
+/// Lock held while the commands of one documentation page run. The commands use fixed ports, so two pages cannot run at
+/// once.
 static TYPING: Mutex<()> = Mutex::const_new(());
 
 /// An `sh` block and its expected output, which is empty if the page shows none.
@@ -206,7 +207,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let folder = TempDir::new()?;
     let mut pack = Command::new("sh");
     pack.arg(of_checkout(PACK)?).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
-    // Compressing as for a release takes 45 s of processor time.
+    // Use fast compression. The setting for releases takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     let packed = lines_of(pack, &[]).await.context(PACK)?;
     let [archive, package] = packed.as_slice() else { anyhow::bail!("not an archive and a package: {packed:?}") };

@@ -177,7 +177,7 @@ async fn work(client: &Client) -> Result<()> {
     let request = AckDeliveriesRequest { parent: parent.clone(), deliveries: done, ..Default::default() };
     client.ack_deliveries(request).await?;
     client.nack_deliveries(NackDeliveriesRequest { parent, deliveries: nacking, ..Default::default() }).await?;
-    // The dashboards also show failed calls.
+    // Make one call that fails, because the dashboards also show failed calls.
     let unknown = GetQueueRequest { name: "rooms/lab/queues/unknown".to_owned(), ..Default::default() };
     ensure!(client.get_queue(unknown).await.is_err(), "there is an unknown queue");
     Ok(())

@@ -80,7 +80,7 @@ async fn sixty_four_sessions_each_keep_their_own_order_through_the_loss_of_a_hos
     .await;
 }
 
-/// Keeps adding one session's event count to the total, until it reaches `until`.
+/// Repeatedly adds the new events of `one` session to the total `all`, until that session has counted `until` events.
 async fn forward(one: &Progress, all: &Progress, until: u64) -> Result<()> {
     let mut look = tokio::time::interval(Duration::from_millis(20));
     let mut seen = 0;

@@ -72,7 +72,8 @@ fn patch(patch: &Value) -> Edit {
 fn generated_typing() -> Vec<Bytes> {
     const WORDS: [&str; 6] = ["a", "e", " ", "the ", "𝄞", "Größe"];
     let (mut random, mut replica) = (Random::new(0x5eed), Replica::new(YjsClient(2_718_281_828)));
-    // Track each character's UTF-16 length, because an edit that splits a character is rejected.
+    // Track each character's length in UTF-16 units, so that edits start and end on character boundaries. The replica
+    // rejects an edit that splits a character.
     let mut units: Vec<u32> = Vec::new();
     let edit = |_| {
         let at = if random.once_in(4) { random.below(units.len() + 1) } else { units.len() };
@@ -115,7 +116,7 @@ pub fn hostile_updates() -> Vec<Bytes> {
         one_block(3, &HUGE),
         [&[0], &HUGE[..]].concat(),
         [&[0, 1, 1], &HUGE[..]].concat(),
-        // Seven-byte updates that span 2^31 clocks, and a gap of the same length.
+        // Tiny updates (seven bytes) that declare about 2^31 elements, and an update that skips as many clocks.
         [&[1, 1, 1, 0, 0], &HUGE[..], &[0]].concat(),
         [&[1, 1, 1, 0, 0], &MOST[..], &[0]].concat(),
         one_block(1, &MOST),
@@ -155,7 +156,8 @@ pub fn nested_types(from: u64, count: u64) -> Vec<u8> {
     update
 }
 
-/// Returns `count` updates whose parents never arrive. yrs takes quadratic time to merge such pending updates.
+/// Returns `count` updates that each depend on an element which is never sent. yrs keeps such updates pending, and
+/// takes quadratic time to merge them.
 pub fn orphans(count: u64) -> Vec<Bytes> {
     let orphan = |clock: u64| {
         let mut update = vec![1, 1, 1];

@@ -14,7 +14,8 @@ const KEYS: [&str; 3] = ["a", "b", ""];
 const JSON: [&str; 6] = ["null", "true", "-1.5e3", r#""x\"[""#, r#"{"image":[1,2,{"x":"y"}]}"#, "[[[]]]"];
 const TEXTS: [&str; 5] = ["a", "hello", "日本é", "𝄞🙂", "\u{0}"];
 
-/// The elements that earlier generated updates have created.
+/// Generator of Yjs updates. It remembers the elements that its earlier updates created, so that later updates can
+/// refer to them.
 #[derive(Debug, Default)]
 pub struct World {
     clocks: BTreeMap<u64, u64>,
@@ -46,7 +47,7 @@ impl World {
         put_number(bytes, count as u64);
         put_number(bytes, client);
         let mut clock = self.clocks.get(&client).copied().unwrap_or_default();
-        // Sometimes reuse clocks of an earlier update.
+        // Sometimes start at a lower clock, so that this update overlaps an earlier update of the same client.
         if random.once_in(40) {
             clock = clock.saturating_sub(1 + random.below(4) as u64);
         }
@@ -58,7 +59,7 @@ impl World {
         }
     }
 
-    /// Writes one block and returns its length in clocks.
+    /// Writes one random Yjs block, and returns the number of clock values that it occupies.
     fn block(&mut self, at: (u64, u64), bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
         if random.once_in(25) {
             bytes.push(0);

@@ -21,8 +21,8 @@ pub enum Outcome {
     /// The input was rejected with an error.
     Refused,
     Passed,
-    /// The input is valid by itself, but the resulting document cannot be read or cannot be compacted. Attempts to do
-    /// so return an error.
+    /// The update passes validation, but the document that contains it cannot be read or cannot be compacted. Reading
+    /// or compacting that document returns an error.
     Unread,
 }
 

@@ -1,8 +1,8 @@
 //! Runs the inputs of one target in a separate process, which any input may crash.
 //!
-//! Each input is written to a file before it runs, so that the supervisor knows which input caused a crash. Memory is
-//! limited to more than any legitimate input needs, and the stack to a quarter of a server thread's. Allocation or
-//! recursion that a client controls therefore shows up as a crash.
+//! Each input is written to a file before it runs, so that the supervisor knows which input caused a crash. The memory
+//! limit is above what any legitimate input needs, and the stack is a quarter of a server thread's. An input that
+//! causes a huge allocation or deep recursion exceeds these limits and crashes the process.
 
 use std::fmt;
 use std::fs::File;
@@ -25,7 +25,8 @@ use crate::mutate::mutate;
 use crate::random::Random;
 use crate::target::{self, Outcome, Target};
 
-/// Low enough to catch the six-byte state vector for which yrs allocates 264 MB.
+/// Memory limit of a worker. It is low enough to catch a known bad case, in which yrs allocates 264 MB for a six-byte
+/// state vector.
 const MAX_ADDRESS_SPACE_BYTES: u64 = 256 << 20;
 const STACK_BYTES: usize = 512 << 10;
 /// Interval between progress reports.
@@ -94,7 +95,7 @@ pub struct Progress {
     pub slowest: Duration,
 }
 
-/// Output lines that end a job: it is done, or an input violated an invariant.
+/// Last output line of a worker: `DONE` if it ran all inputs, `BROKEN` if an input violated an invariant.
 pub const DONE: &str = "done";
 pub const BROKEN: &str = "broken ";
 
@@ -188,7 +189,7 @@ impl Worker {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Returns the next input: first each seed unchanged, then generated or mutated inputs.
+    /// Returns the next input: first each of the target's starting inputs unchanged, then generated or mutated inputs.
     fn next(&mut self, number: usize) -> Input {
         match self.seeds.get(number) {
             Some(seed) => seed.clone(),
@@ -224,8 +225,8 @@ fn say(line: &str) -> Result<()> {
     writeln!(output, "{line}").and_then(|()| output.flush()).context("nobody listens")
 }
 
-/// Message of the last panic. yrs has known panics that are caught, so the message is reported only for an uncaught
-/// one.
+/// Message of the last panic. It is stored instead of printed, because some panics in yrs are expected and caught. Only
+/// the message of an uncaught panic is reported.
 static LAST_PANIC: Mutex<String> = Mutex::new(String::new());
 
 fn keep_panics_quiet() {

@@ -21,7 +21,7 @@ use crate::run::SharedState;
 use crate::wire;
 
 const PARTICIPANTS: usize = 4;
-/// Number of posts in a flood. Exceeds a shard's queue capacity of 1,024.
+/// Number of messages posted at once to overload a shard. It exceeds the 1,024 requests that a shard can queue.
 const FLOOD_POSTS: u32 = 1_600;
 const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 

@@ -9,7 +9,7 @@ use conclave_types::{Clock, Timestamp};
 /// Wall time at which every run begins: 2026-01-01.
 const EPOCH_MS: i64 = 1_767_225_600_000;
 
-/// The driver's copy of the simulated time, for code that runs between two ticks.
+/// A copy of the simulated time, for code that runs between two simulation steps, where turmoil reports no time.
 #[derive(Debug, Default)]
 pub struct Now(AtomicU64);
 

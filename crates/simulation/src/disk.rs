@@ -47,7 +47,8 @@ impl Disk {
         Arc::new(FaultyEngine { engine: self.engine.clone(), faults: self.faults.clone() })
     }
 
-    /// Makes the disk full after a few more batches, which stand for space that the log has preallocated.
+    /// Makes the disk full. A few more write batches still succeed, to simulate the space that the write-ahead log has
+    /// preallocated.
     pub fn fill(&self) {
         self.faults.leave_space(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
     }
@@ -105,7 +106,7 @@ impl Disk {
         match step {
             Step::Done => true,
             Step::Closed => false,
-            // A full disk is an expected fatal error; the process will be stopped.
+            // A write that fails on a full disk is expected, so do not panic. The fault injector will stop the process.
             Step::Fatal(_) if self.has_refused() => false,
             Step::Fatal(reason) => panic!("a memory engine failed: {reason}"),
         }

@@ -40,7 +40,8 @@ impl Invariants {
                 let observation =
                     Observation { machine: &machine.name, incarnation: machine.incarnation(), replica: &replica };
                 found.extend(order::check(&observation));
-                // A fatal error is expected if the disk is full; that process is about to be stopped.
+                // Ignore a replica's fatal error if its disk is full. That error is expected, and the fault injector is
+                // about to stop the process.
                 let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_refused());
                 found.extend(
                     broken.map(|reason| {

@@ -75,10 +75,10 @@ impl Machine {
         })
     }
 
-    /// Runs a host process until it is ordered to drain. A crash drops this future at any await point.
+    /// Runs a host process until it is ordered to shut down gracefully. A crash drops this future at any await point.
     ///
-    /// If the disk is full, the future only waits: the nemesis notices the failure as soon as the host does, and stops
-    /// the process.
+    /// If the host fails because its disk is full, this future waits instead of returning the error. The fault injector
+    /// notices the failed write as soon as the host does, and stops the process.
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
         self.lives.fetch_add(1, Ordering::Relaxed);
         let (sender, mut orders) = mpsc::channel(MAX_ORDERS);

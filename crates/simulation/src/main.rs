@@ -40,8 +40,8 @@ fn one(options: &Options) -> Result<ExitCode> {
     timeline::start(options.timeline.as_deref(), &options.log, now.clone())?;
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
-    // Use a new thread with unused thread-local random state, so that earlier setup such as logging cannot affect the
-    // run.
+    // Run on a new thread, whose thread-local random state is still unused. Setup on the main thread, such as logging,
+    // then cannot change the simulation's random choices.
     let outcome = std::thread::scope(|scope| scope.spawn(|| run::run(&plan, now)).join());
     let Ok(outcome) = outcome else { bail!("the run panicked") };
     if let (Some(path), Some(history)) = (&options.history, &outcome.history) {

@@ -45,7 +45,7 @@ enum FaultState {
         hosts: Vec<usize>,
         again: usize,
     },
-    /// Hosts that are up between two crashes of a restart storm.
+    /// Hosts that are running for now, but will crash again as part of a series of quick crashes.
     Up {
         hosts: Vec<usize>,
         again: usize,
@@ -181,7 +181,8 @@ impl Nemesis {
             FaultState::FullDisk { host, start_at } => {
                 let (host, is_down) = (*host, start_at.is_some());
                 self.machines[host].disk.free();
-                // Often crash the process too, before it has synced the writes that have just succeeded.
+                // Often crash the process right after space is freed, so that it has not yet synced the writes that
+                // have just succeeded.
                 if is_down || self.dice.roll(2) == 0 {
                     if !is_down {
                         self.take_down(sim, host);
@@ -301,7 +302,8 @@ impl Nemesis {
             }
             Kind::ClockJump => {
                 let host = *self.pick_from(&free)?;
-                // Allow only one clock jump at a time, so that most clocks stay correct and jumps do not add up.
+                // Allow only one clock jump at a time. Most hosts then keep a correct clock, and no clock is shifted
+                // twice.
                 if self.active.iter().any(|active| matches!(active.harm, FaultState::Clock { .. })) {
                     return None;
                 }

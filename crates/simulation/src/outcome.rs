@@ -58,14 +58,16 @@ pub enum Finding {
 /// Statistics of a lease expiry run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
-    /// Number of expired leases, derived from the delivered attempt numbers. `counted` is the queues' own count.
+    /// Number of expired leases, derived from the attempt numbers of the deliveries. The next field, `counted`, is the
+    /// number that the queues report.
     pub leases: u64,
     pub counted: u64,
     /// Number of times that two leases of one item overlapped.
     pub overlaps: u64,
     pub leader_changes: u64,
     /// Shortest time from a lease's expiry to the next delivery of its item, in milliseconds. A negative value means
-    /// that a lease expired early, which is allowed by a small margin when leaders change.
+    /// that an item was delivered again before its lease should have ended. A small negative value is allowed when the
+    /// leader changes.
     pub soonest_ms: i64,
 }
 

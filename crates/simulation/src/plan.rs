@@ -9,22 +9,24 @@ use serde::Serialize;
 use crate::disk::Pace;
 use crate::nemesis::Kind;
 
-/// Cluster sizes to choose from; common sizes appear more than once.
+/// Cluster sizes to choose from. Common sizes appear more than once, so that they are chosen more often.
 const HOSTS: [usize; 8] = [3, 3, 3, 4, 5, 5, 6, 7];
 /// Time from the last fault to the end of the workload. Long enough for keepalive pings to detect all broken
 /// connections.
 pub const HEAL: Duration = Duration::from_secs(20);
-/// Maximum time between two faults, and maximum duration, of a lease expiry run.
+/// Limits for a run that tests lease expiry: the time between two faults, and the total duration.
 const EXPIRY_FAULT_INTERVAL: Duration = Duration::from_secs(4);
 const EXPIRY_MAX_DURATION: Duration = Duration::from_secs(20 * 60);
 const TICKS_MS: [u64; 4] = [1, 2, 2, 5];
 const SHARDS: [u16; 4] = [1, 2, 4, 8];
-/// Minimum and maximum number of fault kinds per run. Using only a few makes runs differ, and exposes bugs that another
-/// fault would mask.
+/// Minimum and maximum number of fault kinds per run. Each run uses only some kinds, which makes runs differ more. It
+/// also exposes bugs that one kind of fault causes and another kind would hide.
 const KINDS: (usize, usize) = (3, 10);
 
-/// Sends per thousand that have large items, for even seeds only. That is about a dozen per run, because large items
-/// cost real time. The seeds in `tests/finds.rs` are odd, so they still reproduce their original runs.
+/// Number of sends per thousand that have large items. It gives only about a dozen per run, because large items slow
+/// down the simulation.
+///
+/// Only even seeds send large items. The regression seeds in `tests/finds.rs` are odd, so their runs are unaffected.
 const LARGE_SENDS: usize = 15;
 
 /// The fixed configuration of one run.
@@ -66,8 +68,8 @@ impl Plan {
     pub fn new(seed: u64, lasts: Duration, hosts: Option<usize>) -> Plan {
         let mut dice = Dice::new(seed ^ 0x5eed_0001);
         let hosts = hosts.unwrap_or(*dice.pick(&HOSTS));
-        // Full disks are chosen separately, because adding them to the shuffle would change the run of every existing
-        // seed.
+        // Leave `DiskFull` out of the shuffle and add it separately below. One more element would change the shuffle's
+        // result, and existing seeds would no longer reproduce their runs.
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind != Kind::DiskFull).collect();
         dice.shuffle(&mut kinds);
         kinds.truncate(KINDS.0 + dice.roll(KINDS.1 - KINDS.0 + 1));
@@ -110,8 +112,9 @@ impl Plan {
     }
 }
 
-/// Picks Raft options. Timings range between those of tests and of production. Thresholds are mostly so low that logs
-/// are purged and followers need snapshots constantly; in some runs that never happens.
+/// Picks Raft options. Timeouts range from the values used in tests to those used in production. Most runs get such low
+/// log compaction thresholds that followers constantly need snapshots. Other runs get a threshold so high that the log
+/// is never purged.
 fn raft(dice: &mut Dice) -> RaftOptions {
     let heartbeat = 50 + dice.roll(150) as u64;
     let election = heartbeat * 3 + dice.roll(300) as u64;

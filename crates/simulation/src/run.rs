@@ -35,7 +35,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const READ_WITHIN: Duration = Duration::from_secs(240);
 /// Longest time until all replicas have applied the last write.
 const SETTLES_WITHIN: Duration = Duration::from_secs(15);
-/// Minimum number of leader changes for a lease expiry run to count as evidence.
+/// Minimum number of leader changes in a run that tests lease expiry. With fewer, the run does not count as a pass.
 const FEWEST_LEADER_CHANGES: u64 = 5;
 /// Intervals in ticks between replica status checks, and between log comparisons.
 const LOOK_EVERY: u64 = 25;
@@ -46,7 +46,7 @@ const TCP_SEGMENTS: usize = 65_536;
 
 /// State shared between the workload's node and the simulation driver.
 pub struct SharedState {
-    /// Records faults in the history. Set once the workload is running.
+    /// Handle for recording injected faults in the workload's history. It is `None` until the workload is running.
     pub faults: Mutex<Option<Faults>>,
     /// Asks the workload to flood a room with posts.
     pub flood: watch::Sender<bool>,
@@ -54,7 +54,7 @@ pub struct SharedState {
     pub stop: watch::Sender<bool>,
     /// Set by the workload to end the fault phase early. Otherwise faults continue for the planned time.
     pub has_enough_faults: AtomicBool,
-    /// Number of expired leases: as derived from deliveries, and as counted by the queues.
+    /// Number of expired leases, counted in two ways: derived from the deliveries, and reported by the queues.
     pub expired: Mutex<Option<(u64, u64)>>,
     /// The workload's history, or the error that prevented it.
     pub history: Mutex<Option<Result<History>>>,
@@ -110,8 +110,9 @@ impl World {
             network: wire::network(trace.clone()),
             trace: trace.clone(),
         });
-        // Include the process id: under the simulated clock all processes try the same temporary names. After three
-        // collisions tempfile draws from the seeded generator, which would make the run depend on other processes.
+        // Put the process id in the folder name. Under the simulated clock, tempfile tries the same names in every
+        // process. After three name collisions it draws from the seeded random generator, and parallel processes would
+        // then change this run's random choices.
         let prefix = format!("conclave-simulation-{:010}-", std::process::id());
         let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(fast_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
@@ -247,7 +248,8 @@ impl World {
     }
 
     fn check_general_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
-        // These minimums are far below a normal run's counts, but above those of a run that barely made progress.
+        // Require minimum numbers of operations and faults. A normal run far exceeds them, but a run that barely made
+        // progress does not reach them.
         let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {

@@ -35,7 +35,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     if let Some(ledger) = &options.ledger {
         ledger::write(ledger, options, &summary)?;
     }
-    // Imitate the result line of `cargo test`, so that seeds are counted as tests.
+    // Print a result line in the format of `cargo test`, so that a tool which counts test results counts each seed as a
+    // test.
     let (passed, failed) = (summary.passed(), summary.failed());
     println!("test result: {}. {passed} passed; {failed} failed; 0 ignored", if failed == 0 { "ok" } else { "FAILED" });
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -15,8 +15,11 @@ fn assert_seed_passes(seed: u64) {
     assert!(said.contains("\"finding\":\"nothing\""), "seed {seed}: {said}");
 }
 
-/// Covers two bugs. A permanently rejected session reported a frame as rejected although an earlier host had accepted
-/// it. The rejecting host had heard from no other host, so it trusted its own wall clock, which was two hours off.
+/// Covers two bugs:
+/// - When a session was permanently rejected, it reported a frame in flight as rejected, although an earlier host had
+///   accepted that frame.
+/// - The host that rejected the session had heard from no other host. It therefore trusted its own wall clock, which
+///   was two hours off.
 #[test]
 fn rejected_session_reports_frames_in_flight_as_unknown() {
     assert_seed_passes(15);
@@ -28,8 +31,8 @@ fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
     assert_seed_passes(1);
 }
 
-/// Covers a bug with only two hosts up, in which a clock that was two hours slow was taken as correct. That host led
-/// with a time several seconds in the past, and a lease expired early under the next leader.
+/// Covers a bug in which, with only two hosts up, one host's clock was taken as correct although it was two hours slow.
+/// As leader, that host used a time several seconds in the past. Under the next leader, a lease then expired early.
 #[test]
 fn slow_clock_on_one_host_does_not_expire_leases_early() {
     assert_seed_passes(1793);

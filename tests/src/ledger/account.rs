@@ -88,7 +88,8 @@ impl fmt::Display for Account {
 type Log = Vec<(u64, Bytes)>;
 
 pub async fn of_room(client: &Client, book: &SharedBook) -> Result<Account> {
-    // Copy the acknowledged writes first: a write acknowledged during the read need not appear in its result.
+    // Copy the list of acknowledged writes before reading the room. A write that is acknowledged during the read may be
+    // missing from the read's result, and must not count as lost.
     let (room, messages, items) = {
         let book = lock(book);
         (book.room().to_owned(), book.messages.clone(), book.items.clone())

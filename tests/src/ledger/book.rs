@@ -27,7 +27,7 @@ pub struct Book {
     acknowledged: u64,
     /// Revisions of acknowledged messages by number.
     pub messages: BTreeMap<u64, u64>,
-    /// Queue positions of acknowledged items, by number.
+    /// Queue position of each acknowledged item, keyed by the item's write number.
     pub items: BTreeMap<u64, u64>,
     /// Numbers of all items received so far, by queue position.
     pub received: BTreeMap<u64, u64>,

@@ -13,14 +13,15 @@ use tokio::time::Interval;
 use super::book::Kind;
 use super::{SharedBook, lock};
 
-/// Interval between two requests of one writer. Fifty per second and room fill logs and SST files without saturating
-/// two cores.
+/// Interval between two requests of one writer. Fifty requests per second and room are enough to fill logs and SST
+/// files, but do not saturate a two-core machine.
 const PACE: Duration = Duration::from_millis(20);
-/// Maximum number of requests in flight, so that a fault hits requests at different stages.
+/// Maximum number of requests in flight. With several in flight, a fault hits requests at different stages of
+/// processing.
 const IN_FLIGHT: usize = 16;
-/// Every n-th request sends an item. The others post a message.
+/// One in this many requests sends a queue item. The other requests post a message.
 const ITEM_EVERY: u64 = 8;
-/// Delay before retrying to open a session. The cluster may have no quorum.
+/// Delay before another attempt to open a session. Opening fails while the cluster has no quorum.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 struct Answer {

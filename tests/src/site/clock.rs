@@ -36,7 +36,8 @@ impl Clock {
 
     /// Sets the offset from the real time, in seconds.
     pub fn set(&self, seconds: i64) -> Result<()> {
-        // Replace the file atomically. A host that read an empty file would briefly see the real time.
+        // Replace the offset file atomically. Otherwise a host could read it while it is empty, and briefly see the
+        // real time.
         let next = self.offset.with_extension("next");
         std::fs::write(&next, format!("{seconds:+}\n"))?;
         std::fs::rename(next, &self.offset)?;

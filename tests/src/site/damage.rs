@@ -86,8 +86,8 @@ pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Op
 }
 
 impl Damage {
-    /// Reverts the bit flip if the damaged byte is still there, and returns true if it was. The file may be in use: a
-    /// host that has not read the byte yet sees the original value.
+    /// Reverts the bit flip if the damaged byte is still in the file, and returns true in that case. The host may have
+    /// the file open. If it has not read the byte yet, it will see the original value.
     pub fn take_back(&self) -> Result<bool> {
         let Some(flipped) = self.byte else { return Ok(false) };
         let Ok(file) = File::open(&self.file) else { return Ok(false) };

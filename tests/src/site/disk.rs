@@ -18,8 +18,8 @@ use rustix::io::Errno;
 
 use super::tools::tool;
 
-/// Perl script that opens all its arguments, then shuts down their filesystems as close together as possible.
-/// 0x8004587d is `_IOR('X', 125, u32)`, and mode 2 takes effect without flushing the journal.
+/// Perl script that opens all its arguments, then shuts down their filesystems in quick succession. 0x8004587d is the
+/// shutdown ioctl, `_IOR('X', 125, u32)`. Mode 2 shuts down without flushing the journal.
 const SHUT_DOWN: &str = r#"
     my @files = map { open(my $file, "<", $_) or die "$_: $!\n"; $file } @ARGV;
     for my $file (@files) { my $mode = pack("L", 2); ioctl($file, 0x8004587d, $mode) or die "shutdown: $!\n" }
@@ -27,7 +27,7 @@ const SHUT_DOWN: &str = r#"
 /// Options for `mkfs.ext4` that make a large disk fast to format and keep its image small: few inodes, a short journal,
 /// and lazily initialised inode tables. No blocks are reserved for root, because the tests run as root.
 const FORMAT: &str = "-q -F -m 0 -N 16384 -J size=32 -E lazy_itable_init=1,lazy_journal_init=1,nodiscard";
-/// `discard` makes the image shrink when files are deleted.
+/// Mount options of a disk image. `discard` makes the image file shrink when files on the disk are deleted.
 const MOUNT: &str = "loop,discard,noinit_itable";
 /// More bytes than any disk has.
 const EVERYTHING: u64 = 1 << 40;

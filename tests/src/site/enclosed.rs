@@ -1,12 +1,15 @@
 //! Runs a test in its own network, mount and PID namespaces.
 //!
-//! Bridges, firewall rules, mounted images and servers then exist only for the test and are removed however it ends.
-//! When the first process of a PID namespace dies, the kernel kills all others, and mounts and network devices
-//! disappear with the last one. The test executable re-executes itself through `unshare`, because a process cannot
-//! enter a PID namespace, and moving a single thread needs unsafe code.
+//! Bridges, firewall rules, mounted images and servers then exist only for the test, and are removed no matter how it
+//! ends. When the first process of a PID namespace dies, the kernel kills all others. Mounts and network devices
+//! disappear with the last process.
 //!
-//! If privileges or tools are missing, the test prints a notice and counts as skipped. A test without such needs runs
-//! directly. Only one such test runs at a time, because two clusters on two cores would distort each other's timings.
+//! The test executable starts itself again under `unshare`. It cannot switch namespaces in place: a running process
+//! cannot enter a PID namespace, and moving a single thread needs unsafe code.
+//!
+//! If privileges or tools are missing, the test prints a notice and counts as skipped. A test that needs no disk
+//! images, virtual network or fake clocks runs directly, without namespaces. Only one test runs at a time in either
+//! case, because two clusters on two cores would distort each other's timings.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -58,8 +61,11 @@ where
     }
 }
 
-/// Mounts a private /run and /dev/shm, and brings up loopback, which is down in a new network namespace. /run holds the
-/// names of network namespaces. In /dev/shm, libfaketime names files by process id, and ids restart in each namespace.
+/// Prepares the new namespaces:
+/// - Mounts a private /run, which holds the names of network namespaces.
+/// - Mounts a private /dev/shm. libfaketime names its files there by process id, and the same ids recur in every PID
+///   namespace.
+/// - Brings up loopback, which is down in a new network namespace.
 fn prepare_inside() -> Result<()> {
     tool_line("mount -t tmpfs tmpfs /run")?;
     tool_line("mount -t tmpfs tmpfs /dev/shm")?;
@@ -75,7 +81,8 @@ fn run_again_inside(name: &str) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
-    // Capture the child's stdout. Otherwise its test result line would be counted in addition to ours.
+    // Capture the child's stdout. Otherwise both processes would print a test result line, and the test would be
+    // counted twice.
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {

@@ -40,8 +40,8 @@ impl Network {
         format!("{}:{PORT}", ip(index))
     }
 
-    /// Returns the command prefix that runs a program in a host's namespace. `ip netns exec` is unsuitable: it copies
-    /// all mounts, which keeps the disks of other hosts busy.
+    /// Returns the command prefix that runs a program in a host's network namespace. It does not use `ip netns exec`,
+    /// which copies all mounts. Those copies would keep the disks of other hosts from being unmounted.
     pub fn inside(&self, index: usize) -> Vec<String> {
         vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", namespace(index)), "--".to_owned()]
     }

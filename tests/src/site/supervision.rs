@@ -12,7 +12,8 @@ use crate::cluster::Cluster;
 
 /// Delay between a host's exit and its restart.
 const START_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// Maximum number of host exits before the supervisor gives up. A disk that is full for ten seconds causes twenty.
+/// Maximum number of host exits before the supervisor gives up. For comparison, a host whose disk is full for ten
+/// seconds exits twenty times.
 const MAX_ENDINGS: usize = 2_000;
 
 /// A host exit that the test did not request.
@@ -58,7 +59,8 @@ impl Supervisor {
         Ok(noticed)
     }
 
-    /// Cancels a host's pending restart, because the test now controls the host. Supervision resumes at its next exit.
+    /// Cancels a host's pending restart, because the test now starts and stops the host itself. If the host later exits
+    /// by itself, the supervisor restarts it again.
     pub fn leave(&mut self, host: usize) {
         self.waiting[host] = None;
     }

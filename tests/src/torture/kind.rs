@@ -19,7 +19,7 @@ pub enum Kind {
     RestartGateway,
     /// All packets to and from the host are dropped.
     Isolate,
-    /// The gateway reaches the host, its peers do not.
+    /// The host is partitioned from the other hosts, but the gateway still reaches it.
     CutFromPeers,
     OneWay,
     PowerCut,
@@ -28,7 +28,8 @@ pub enum Kind {
     DiskError,
     /// The host's disk has no space, and later has space again.
     DiskFull,
-    /// A full disk, followed shortly by SIGKILL. Writes since the full disk may not be synced.
+    /// The host's disk fills up, and soon afterwards the host gets SIGKILL. Writes made after the disk filled up may
+    /// still be unsynced then.
     DiskFullThenKill,
     ClockJump,
     /// A file of a stopped host is changed.
@@ -107,18 +108,19 @@ impl Kind {
         }
     }
 
-    /// Returns the minimum and maximum duration of this kind. Faults that hit a majority are short, so that a run keeps
-    /// making progress.
+    /// Returns the minimum and maximum duration of this kind of fault. Faults that hit a majority of hosts block all
+    /// writes, so they are kept short.
     pub fn lasts(self) -> (Duration, Duration) {
         let range = match self {
             Kind::RestartGateway => (0, 0),
             Kind::KillMajority | Kind::KillAll | Kind::PowerCutMajority | Kind::PowerCutAll => (500, 2_500),
-            // Longer than an election; otherwise the fault has no effect.
+            // The host must stay down for longer than an election takes. Otherwise the fault has no effect.
             Kind::KillLeader | Kind::Kill | Kind::Stop | Kind::PowerCut => (1_000, 6_000),
             Kind::PauseMajority => (2_000, 5_000),
             Kind::Pause | Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => (3_000, 10_000),
             Kind::DiskError => (3_000, 8_000),
-            // Long enough for the log to fill a segment. Until then, a host needs no new space.
+            // Long enough to fill a segment of the write-ahead log. A host needs new disk space, and notices the full
+            // disk, only after that.
             Kind::DiskFull | Kind::DiskFullThenKill => (4_000, 12_000),
             Kind::ClockJump => (5_000, 15_000),
             Kind::Damage => (500, 1_500),
@@ -126,13 +128,14 @@ impl Kind {
         (Duration::from_millis(range.0), Duration::from_millis(range.1))
     }
 
-    /// Returns true for network partitions. Only one is active at a time, because healing flushes all firewall rules.
+    /// Returns true for network partitions. Only one partition may be active at a time: healing removes all firewall
+    /// rules, and would end a second partition too.
     pub fn is_a_cut(self) -> bool {
         matches!(self, Kind::Isolate | Kind::CutFromPeers | Kind::OneWay)
     }
 
-    /// Returns true if this fault may start only when every replica exists and has caught up. Otherwise another fault
-    /// could cause the measured delay or a data loss.
+    /// Returns true if this fault may start only when every replica exists and has caught up. Otherwise the effects of
+    /// an earlier fault could lengthen the measured failover, or combine with file damage to lose data.
     pub fn needs_full_replication(self) -> bool {
         matches!(self, Kind::KillLeader | Kind::Damage)
     }

@@ -7,9 +7,9 @@ use conclave_workload::history::{Fault, History};
 
 /// Time after a fault is healed during which an outage is still attributed to it.
 const AFTERMATH_US: u64 = 5_000_000;
-/// Responses that were in flight when a host was killed arrive within this time.
+/// Maximum delay, after a host is killed, of a response that it had already sent.
 const ON_ITS_WAY_US: u64 = 300_000;
-/// Minimum time without faults before a kill for its failover to be measured.
+/// A failover is measured only if no other fault was active for this long before the leader was killed.
 const CALM_US: u64 = 2_000_000;
 
 /// Durations of one kind, sorted.
@@ -45,8 +45,9 @@ impl Distribution {
     }
 }
 
-/// Returns the outage times by kind of fault, one for each fault and each room whose leader it hit. An outage time is
-/// the longest gap between acknowledged writes, from the start of the fault until shortly after its healing.
+/// Returns the outage times, grouped by kind of fault. Each fault contributes one time for every room whose leader it
+/// hit. An outage time is the room's longest gap between acknowledged writes, from the start of the fault until shortly
+/// after the fault is healed.
 pub fn by_kind(history: &History) -> BTreeMap<String, Distribution> {
     let writes = writes(history);
     let mut durations: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
@@ -94,8 +95,9 @@ fn longest(writes: &[u64], from: u64, until: u64) -> Option<Duration> {
     gaps.map(|pair| Duration::from_micros(pair[1] - pair[0].max(from))).max()
 }
 
-/// Returns the time of the first write after a kill, ignoring responses already in flight: the end of the longest gap
-/// that starts near the kill.
+/// Returns the time at which writes resumed after a kill. Responses that were already in flight still arrive just after
+/// the kill, and must not count. So this takes the longest gap between writes that starts near the kill, and returns
+/// its end.
 fn next_write(writes: &[u64], killed: u64) -> Option<u64> {
     let gaps = writes.windows(2).filter(|pair| pair[1] > killed && pair[0] <= killed + ON_ITS_WAY_US);
     gaps.max_by_key(|pair| pair[1] - pair[0].max(killed)).map(|pair| pair[1])

@@ -1,15 +1,16 @@
 //! Chooses the next fault: first every kind once, in an order set by the seed, then randomly by weight.
 //!
-//! A host has one fault at a time, and at most [`MAX_CONCURRENT_FAULTS`] faults are active. A fault that needs more hosts than
-//! are free waits while the active ones continue. No other fault starts while it waits, for a limited time; otherwise
-//! the rare kinds would never run.
+//! A host has one fault at a time, and at most [`MAX_CONCURRENT_FAULTS`] faults are active. If the next fault needs
+//! more hosts than are free, it waits for active faults to end. For a limited time, no other fault may start ahead of
+//! it. Otherwise other faults would keep the hosts busy, and the rare kinds that need many hosts would never run.
 
 use std::time::Duration;
 
 use super::kind::{Kind, Victims};
 use conclave_workload::dice::Dice;
 
-/// Maximum number of concurrent faults. With three hosts, a third fault rarely finds a free host.
+/// Maximum number of concurrent faults. A cluster of three hosts rarely reaches it, because a third fault rarely finds
+/// a host without a fault.
 const MAX_CONCURRENT_FAULTS: usize = 3;
 /// Minimum and maximum interval between the starts of two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(2_500));
@@ -42,7 +43,7 @@ pub struct Schedule {
     kinds: Vec<Kind>,
     /// Kinds that were drawn but not yet started, in FIFO order.
     waiting: Vec<Kind>,
-    /// Number of failed attempts to start the first waiting kind.
+    /// Number of failed attempts to start the fault at the front of `waiting`.
     failed_attempts: usize,
 }
 

@@ -17,7 +17,7 @@ use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::load::{Begun, Faults};
 
-/// Timeout of a leader query. A shard without a leader does not answer.
+/// Timeout for asking which host leads a shard. The query gets no answer while the shard has no leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for a host to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ const JUMP_SECONDS: i64 = 2 * 60 * 60;
 /// Time after a fault is healed during which a host may still exit because of it.
 const AFTERMATH: Duration = Duration::from_secs(10);
 /// Maximum random delay between freeing a full disk and killing its host. RocksDB checks for free space every five
-/// seconds.
+/// seconds, so the kill may come before or after that check.
 const KILLED_WITHIN: Duration = Duration::from_secs(8);
 /// Number of lines of each log that a failed run prints.
 const LOG_LINES: usize = 40;
@@ -39,7 +39,7 @@ pub struct FaultInjector {
     rooms: Vec<String>,
     active: Vec<Active>,
     dice: Dice,
-    /// For each host, the time until which an exit is expected.
+    /// For each host, the time until which an injected fault may cause it to exit.
     excused: Vec<Option<Instant>>,
     /// True for each host whose store was damaged. The host may detect the damage at any later time.
     damaged: Vec<bool>,
@@ -61,7 +61,7 @@ struct Active {
 enum Disk {
     HasSpace,
     Full,
-    /// The disk is full, and the host has exited since it filled up.
+    /// The disk is full, and that has already made the host exit.
     FullAndNoticed,
 }
 
@@ -179,7 +179,8 @@ impl FaultInjector {
         }
     }
 
-    /// Stops a host gracefully. Kills it if that fails, because other faults may leave no host to take over.
+    /// Stops a host gracefully, or kills it if that fails. A graceful stop can fail when other faults leave no host to
+    /// take over leadership.
     async fn stop(&mut self, host: usize) -> Result<()> {
         if !self.site.cluster().is_host_running(host) {
             return Ok(());
@@ -197,7 +198,8 @@ impl FaultInjector {
         let harm = *self.dice.pick(&[Harm::FlipBit, Harm::Truncate, Harm::Remove]);
         match self.site.damage(host, part, harm, &mut self.dice)? {
             Some(damage) => eprintln!("  {damage}"),
-            // Fall back to the write-ahead log, which exists from the store's first write.
+            // The store has no file of the chosen kind. Damage the write-ahead log instead, which exists once the store
+            // has been written to.
             None => eprintln!("  {:?}", self.site.damage(host, Part::Log, harm, &mut self.dice)?),
         }
         Ok(())

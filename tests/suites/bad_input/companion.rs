@@ -28,7 +28,8 @@ pub struct Companions {
 
 /// The writer's session, and the channel that sends the final write count to the readers.
 type Writer = (Session, watch::Sender<Option<usize>>);
-/// Final number of writes, once known. Each write is one message and one letter in the document.
+/// Receiver of the writer's total number of writes, which is `None` until the writer has stopped. Each write posts one
+/// message and adds one letter to the document.
 type End = watch::Receiver<Option<usize>>;
 
 impl Companions {

@@ -158,7 +158,7 @@ fn malformed(place: &Fixture) -> Vec<Case> {
         ends("a frame of random bytes", vec![0xff; 40]),
         ends("a frame whose length is past its end", vec![0x08, 0x01, 0xaa, 0x01, 0x7f]),
         ends("a frame with two bodies", [ping.clone(), ping].concat()),
-        // Field 21, send_items, with a malformed item.
+        // The frame's body is field 21, `send_items`, and contains a malformed item.
         ends("a frame with a malformed request", vec![0x08, 0x01, 0xaa, 0x01, 0x04, 0x12, 0x02, 0xff, 0xff]),
         // Field 59: a durable request from a future protocol version.
         ends("a frame with an unknown durable body", vec![0x08, 0x01, 0xda, 0x03, 0x03, 1, 2, 3]),

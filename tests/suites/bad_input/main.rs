@@ -1,8 +1,9 @@
 //! Tests of bad input: each mistake gets an error status with a reason, and other clients are not affected.
 //!
-//! One cluster of real processes runs all cases in sequence over one connection. Meanwhile a bystander client works in
-//! another room, and two companion clients work in the same room as the cases. At the end, every process must be alive,
-//! no log may contain an unexpected warning, and these clients must have lost nothing.
+//! All cases run in sequence, over one connection to one cluster of real processes. Well-behaved clients work
+//! meanwhile: one (the bystander) in another room, and two (the companions) in the same room as the cases. At the end,
+//! every process must be alive, no log may contain an unexpected warning, and the well-behaved clients must have lost
+//! nothing.
 //!
 //! [`calls`] is a table of invalid calls and [`frames`] a table of invalid session frames. Cases with several steps are
 //! in the module [`scenarios`].
@@ -25,13 +26,15 @@ use bystander::Bystander;
 use companion::Companions;
 use place::{AUDIENCE, Fixture};
 
-/// Timeout of one case. The slowest case sends 8,000 updates, each refused after a check against the document.
+/// Timeout of one case. The slowest case sends 8,000 updates, and the server checks each against the document before
+/// refusing it.
 const CASE_WITHIN: Duration = Duration::from_secs(60);
 const ALL_WITHIN: Duration = Duration::from_secs(300);
 
-/// Warnings that the logs may contain. During bootstrap, Raft groups request votes from replicas that do not exist yet,
-/// and one of two simultaneous candidates steps down. A machine busy with other tests may delay a heartbeat past its
-/// 200 ms timeout.
+/// Warnings that the logs may contain, because they have harmless causes:
+/// - During bootstrap, Raft groups request votes from replicas that do not exist yet.
+/// - During bootstrap, one of two simultaneous candidates steps down.
+/// - A machine busy with other tests may delay a heartbeat past its 200 ms timeout.
 const EXPECTED_ALARMS: [&str; 4] = [
     "is not here",
     "no longer Leader: msg sent by vote: <T1-",

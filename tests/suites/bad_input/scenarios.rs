@@ -74,7 +74,7 @@ async fn late_acknowledgement(place: &Fixture) -> Result<()> {
     let lease = Some(Duration { seconds: 1, nanos: 0 });
     let first = place.client.receive_items(ReceiveItemsRequest { lease, ..receive(queue) }).await?;
     ensure!(first.deliveries.len() == 1, "nothing received");
-    // Waits until the lease has ended.
+    // This receive waits until the first lease expires and the item is delivered again.
     let wait = Some(Duration { seconds: 10, nanos: 0 });
     let second = place.client.receive_items(ReceiveItemsRequest { wait, ..receive(queue) }).await?;
     let id = second.deliveries.first().and_then(|delivery| delivery.id).context("not delivered again")?;
@@ -121,7 +121,7 @@ async fn two_attachments(place: &Fixture) -> Result<()> {
 
     let (mut newer, resumed) = place.admin.attach(hello(ROOM, &welcome.resume_token)).await?;
     ensure!(resumed.resumed, "the session was not taken up");
-    // This frame uses the older stream, which is already superseded.
+    // Send a frame on the session's old stream, which the resumed stream has replaced. The frame must have no effect.
     older.ask(2, Body::SendItems(send(queue, 1)));
     let superseded = refused(Code::Aborted, Reason::Superseded);
     superseded.check(&older.refusal().await?)?;
@@ -130,14 +130,15 @@ async fn two_attachments(place: &Fixture) -> Result<()> {
         Reply::SendItems(sent) => ensure!(sent.first_item == 2, "the older stream's frame had its effect: {sent:?}"),
         other => anyhow::bail!("{other:?}"),
     }
-    // The newer attachment is in use, so the older resume token is no longer valid.
+    // The client has now used the new stream, so the resume token from the old stream must be refused.
     let error = place.admin.attach(hello(ROOM, &welcome.resume_token)).await.err().context("attached")?;
     superseded.check(&error.into())?;
     newer.ask(3, Body::SendItems(send(queue, 1)));
     served(&mut newer, 3).await
 }
 
-/// A client that missed its `Welcome` reconnects with its previous resume token. The abandoned stream ends.
+/// A client resumes its session but misses the `Welcome` frame with the new resume token. It can resume again with its
+/// previous token, which ends the stream that it abandoned.
 async fn attached_again_with_the_same_token(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/unwelcome";
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -183,7 +184,7 @@ async fn more_frames_than_the_window(place: &Fixture) -> Result<()> {
         served(&mut session, sequence).await?;
     }
     exceeds(&mut session, last + 1).await?;
-    // After the replies are acknowledged, the window is open again.
+    // Acknowledging the replies frees the session's flow-control window, so the next request succeeds.
     acknowledging(&mut session, last + 2, last + 1, Body::SendItems(send(queue, 1)));
     served(&mut session, last + 2).await
 }
@@ -192,7 +193,8 @@ async fn more_bytes_than_the_window(place: &Fixture) -> Result<()> {
     let item = NewItem { body: vec![0; MAX_ITEM_BYTES].into(), ..Default::default() };
     let send = SendItemsRequest { parent: "rooms/here/queues/heavy".into(), items: vec![item], ..Default::default() };
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
-    // One frame fewer than the bodies alone would allow, because names and framing also count.
+    // Number of frames that fit into the limit on unacknowledged bytes. It is one less than the item bodies alone would
+    // allow, because names and framing count too.
     let fit = (MAX_UNACKNOWLEDGED_BYTES / MAX_ITEM_BYTES - 1) as u64;
     for sequence in 1..=fit + 1 {
         session.ask(sequence, Body::SendItems(send.clone()));
@@ -275,7 +277,8 @@ async fn extreme_deadlines(place: &Fixture) -> Result<()> {
         let call = place.admin.with_text("grpc-timeout", timeout)?.call("RoomService/GetRoom", get()).await;
         ensure!(call.is_ok(), "with a timeout of {timeout:?}: {call:?}");
     }
-    // A zero timeout almost always expires. The status code depends on which process notices first.
+    // A call with a zero timeout almost always expires. Its status code depends on which process notices the expiry
+    // first, so accept several codes.
     let late = place.admin.with_text("grpc-timeout", "0n")?.call("RoomService/GetRoom", get()).await;
     let code = late.map_or_else(|status| status.code(), |_| Code::Ok);
     let allowed = [Code::Ok, Code::DeadlineExceeded, Code::Cancelled, Code::Unavailable];
@@ -332,8 +335,8 @@ async fn bytes_that_are_no_http(place: &Fixture) -> Result<()> {
             let mut stream = TcpStream::connect(address).await?;
             stream.write_all(bytes).await?;
             stream.shutdown().await?;
-            // The connection must end, whatever the server responds. The server may also reset it, because bytes are
-            // unread.
+            // Check only that the server ends the connection, and ignore its response. A connection reset is fine too:
+            // it happens when the server closes with bytes still unread.
             let mut answer = Vec::new();
             let _ = stream.read_to_end(&mut answer).await;
         }
@@ -359,7 +362,7 @@ async fn exceeds(session: &mut RawSession, sequence: u64) -> Result<()> {
     refused(Code::ResourceExhausted, Reason::WindowExceeded).check(&error)
 }
 
-/// Sends a separate acknowledgement frame, then a request.
+/// Sends a frame that only acknowledges the replies up to `acknowledged`, and then a request.
 fn acknowledging(session: &mut RawSession, sequence: u64, acknowledged: u64, body: Body) {
     session.send(&ClientFrame { acknowledged, ..Default::default() });
     session.ask(sequence, body);

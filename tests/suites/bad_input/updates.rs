@@ -1,7 +1,9 @@
 //! Hand-encoded Yjs updates and state vectors that no editor would produce.
 //!
-//! The worst of them were measured against yrs. Deep nesting overflows its stack, which ends the process. A seven-byte
-//! count makes it reserve half a gigabyte. A seven-byte run encodes 2^31 elements.
+//! The worst of them were tried on yrs directly:
+//! - Deep nesting overflows the stack, which ends the process.
+//! - Seven bytes with a huge element count make yrs reserve half a gigabyte.
+//! - Seven bytes can encode a range of 2^31 elements.
 
 use bytes::Bytes;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
@@ -47,7 +49,8 @@ fn block(kind: u8, content: &[u8]) -> Bytes {
     update(1, 0, &[[&[kind, 1, 1, b't'], content].concat()], &[0])
 }
 
-/// Encodes a letter whose left neighbour was never written, so the update has a missing dependency.
+/// Encodes an update that inserts one letter after an element which was never written. The update therefore has a
+/// missing dependency.
 pub fn orphan(client: u64, clock: u64) -> Bytes {
     let block = [vec![STRING | HAS_LEFT], number(client), number(clock - 1), vec![1, b'a']].concat();
     update(client, clock, &[block], &[0])
@@ -70,7 +73,7 @@ pub fn inside_a_letter(client: u64, letter_of: u64) -> Bytes {
     update(client, 0, &[block], &[0])
 }
 
-/// Encodes the longest possible garbage-collected run: seven bytes that represent 2^31 - 1 elements.
+/// Encodes the longest possible range of garbage-collected elements: seven bytes that represent 2^31 - 1 elements.
 pub fn longest_run() -> Bytes {
     let most = number(0x7fff_ffff);
     update(1, 0, &[[vec![GARBAGE], most].concat()], &[0])

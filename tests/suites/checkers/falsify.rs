@@ -145,7 +145,7 @@ fn try_too_often(history: &mut History) -> Option<()> {
         Outcome::Ok { answer: Answer::Received { deliveries }, .. } => deliveries.last_mut(),
         _ => None,
     })?;
-    // At least one in nine deliveries counts as an attempt, so this exceeds the limit.
+    // The checker allows up to nine deliveries per counted attempt. Use a delivery number just above that limit.
     received.delivery.attempt = most * 9 + 1;
     Some(())
 }

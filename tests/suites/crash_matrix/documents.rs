@@ -1,4 +1,5 @@
-//! Crash tests around the swap that ends a document compaction.
+//! Crash tests for the last step of a document compaction, the swap, which replaces the stored updates with their
+//! merged form.
 
 use std::time::Duration;
 
@@ -18,10 +19,12 @@ use super::{ROOM, VICTIM, on_images};
 /// Number of pastes: enough to trigger a document compaction, which starts at 64 KiB of updates.
 const PASTES: usize = 12;
 const PASTE_BYTES: usize = 8 << 10;
-/// Timeout of one push, needed because the leader may be paused at its crash point.
+/// Timeout of one attempt to push an update. Without it, the push would hang while the leader is paused at its crash
+/// point.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
-/// A crash before the swap leaves the document unchanged, and a crash after it leaves the same content.
+/// Crashes a host just before, and just after, compaction replaces a document's updates with their merged form. The
+/// document's content must be the same in both cases.
 #[test]
 fn a_document_survives_a_crash_before_or_after_its_compaction_swap() {
     let name = "documents::a_document_survives_a_crash_before_or_after_its_compaction_swap";

@@ -58,7 +58,8 @@ fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
     });
 }
 
-/// The gateway still reaches the deposed leader, so only that leader can end the session's stream.
+/// The old leader is cut off from its peers, but the gateway still reaches it and sees no broken connection. The old
+/// leader must therefore end the session's stream itself.
 #[test]
 fn a_deposed_leader_ends_its_streams_itself() {
     /// Time for an election and for the session to resume on the new leader.

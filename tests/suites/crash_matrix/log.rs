@@ -7,7 +7,8 @@ use conclave_tests::site::Site;
 
 use super::{ALL, ROOM, SHORT_LOG, VICTIM, on_images, stopped_following, stopped_leading};
 
-/// The entry was never acknowledged. The sender retries, and the item is stored once.
+/// The leader loses power after writing a log entry but before syncing it. The send was never acknowledged, so the
+/// sender retries, and the item must be stored exactly once.
 #[test]
 fn power_cut_before_log_sync_loses_no_acknowledged_write() {
     with_faults("log::power_cut_before_log_sync_loses_no_acknowledged_write", on_images(), &[], async |site| {
@@ -21,7 +22,8 @@ fn power_cut_before_log_sync_loses_no_acknowledged_write() {
     });
 }
 
-/// With the third host down, the leader can commit only with the restarted host's log.
+/// A follower loses power after syncing a log entry, and restarts. The other follower is kept down, so the leader can
+/// commit only if the restarted follower's log is usable.
 #[test]
 fn a_synced_entry_survives_a_follower_power_cut() {
     with_faults("log::a_synced_entry_survives_a_follower_power_cut", on_images(), &[], async |site| {
@@ -38,7 +40,8 @@ fn a_synced_entry_survives_a_follower_power_cut() {
     });
 }
 
-/// The candidate never received the vote, so the host may vote for another candidate.
+/// A host loses power after writing its vote but before syncing it. Losing the vote is safe: the candidate never
+/// received it, so the host may vote for another candidate.
 #[test]
 fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
     with_faults("log::power_cut_before_vote_sync_loses_no_acknowledged_write", on_images(), &[], async |site| {
@@ -49,7 +52,8 @@ fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
         receipts.send(10).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
         site.kill_host(leader)?;
-        // With the leader down, no election succeeds without the victim's vote.
+        // Wait until the victim pauses while writing its vote. It must vote, because with the leader down no election
+        // succeeds without it.
         site.stopped(VICTIM).await?;
         site.cut_power(&[VICTIM])?;
         site.start_disarmed(VICTIM)?;
@@ -70,7 +74,8 @@ fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
     });
 }
 
-/// The effects of purged entries reach the store before the purge does, whichever writes survive the crash.
+/// Power is cut while a log purge is queued. The state applied from the purged entries is written before the purge, so
+/// a crash cannot keep the purge and lose that state.
 #[test]
 fn power_cut_during_log_purge_loses_no_applied_state() {
     with_faults("log::power_cut_during_log_purge_loses_no_applied_state", on_images(), &SHORT_LOG, async |site| {

@@ -41,7 +41,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 /// Indexes of the other hosts.
 const OTHERS: [usize; 2] = [1, 2];
 
-/// Settings for a log so short that a follower needs a snapshot after missing a few seconds.
+/// Settings that keep the Raft log so short that a follower needs a snapshot after being down for a few seconds.
 const SHORT_LOG: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
 
@@ -64,7 +64,7 @@ async fn stopped_leading(site: &mut Site, mut receipts: Receipts, point: &str) -
     Ok(sending)
 }
 
-/// Makes another host the leader, and sends items until the victim pauses at its crash point.
+/// Makes the host under test (`VICTIM`) a follower with a crash point set, and sends items until it pauses there.
 async fn stopped_following(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
     site.make_leader(ALL[1], ROOM).await?;
     receipts.send(5).await?;

@@ -10,11 +10,13 @@ use conclave_tests::status::{have_purged_past, log_end};
 
 use super::{OTHERS, ROOM, SHORT_LOG, VICTIM, on_images};
 
-/// Minimum number of items that the victim misses: more than the log holds across two log compactions.
+/// Minimum number of items sent while the host under test is down. They are enough to trigger two compactions of the
+/// Raft log.
 const MISSED: usize = 220;
-/// Size of each item. Together the items are too large to install as one batch, so SST files are staged.
+/// Size of each item. The items make the snapshot too large to install as one write batch, so the receiver writes it to
+/// temporary SST files.
 const BODY_BYTES: usize = 16 << 10;
-/// Number of 256 KiB snapshot parts after which staged files exist.
+/// Number of 256 KiB snapshot parts after which the receiver has written temporary SST files.
 const SOME_PARTS: usize = 8;
 
 /// Sends items until the victim needs a snapshot, then waits until it pauses at `point`. Returns the receipts.
@@ -22,7 +24,8 @@ async fn stopped_at(site: &mut Site, point: &str) -> Result<Receipts> {
     let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
     let end = log_end(site.cluster()).await?;
     site.kill_host(VICTIM)?;
-    // An append in flight to the victim delays the log purge until that append has failed.
+    // Keep sending until the other hosts have purged the entries that the killed host needs. An append that is still in
+    // flight to the killed host delays the purge until the append fails.
     while receipts.acknowledged() < MISSED || !have_purged_past(site.cluster(), &OTHERS, end).await? {
         let mut body = format!("item {}", receipts.acknowledged()).into_bytes();
         body.resize(BODY_BYTES, b'.');

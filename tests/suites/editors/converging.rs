@@ -137,7 +137,7 @@ async fn random_edits_through_two_gateways_converge() {
         for editor in &mut editors {
             editor.event("scribbled").await?;
         }
-        // Compare the text of Yjs, of the hosts and of pycrdt.
+        // Open one more editor per client library, so that the comparison covers Yjs and pycrdt as well as the hosts.
         for protocol in scene.protocols() {
             editors.push(scene.editor(protocol, document).await?);
         }

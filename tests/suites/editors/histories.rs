@@ -25,11 +25,13 @@ const PROGRAM: &str = include_str!("../../editors/histories.mjs");
 const SECONDS: &str = "CONCLAVE_HISTORIES_SECONDS";
 const DEFAULT_SECONDS: u64 = 10;
 
-/// Numbers of editors and steps in a full history. This many steps include each action of the program at least once.
+/// Numbers of editors and steps in a history before shrinking. With this many steps, each action in `histories.mjs`
+/// occurs at least once.
 const EDITORS: usize = 4;
 const STEPS: usize = 40;
 
-/// Maximum time on one cluster. It leaves room for a last history and for shrinking within the test timeout.
+/// Maximum time for which new histories are started on one cluster. The rest of the test timeout is left for finishing
+/// the last history, and for shrinking it if it fails.
 const ROUND: Duration = Duration::from_secs(40);
 /// Timeout of one history, far above its normal duration.
 const HISTORY_WITHIN: Duration = Duration::from_secs(50);
@@ -82,7 +84,8 @@ impl History {
 /// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
 async fn play_for(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
-    // Wait for the latest feature level, because editors hold back large pictures until then.
+    // Wait for the latest feature level. Before that, a new cluster has smaller limits, and editors hold back large
+    // pictures.
     scene.cluster.lock().await.reach_latest_level().await?;
     let mut played = 0;
     while played == 0 || Instant::now() < end {

@@ -10,7 +10,8 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_B
 use crate::scene::{Fixture, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
-/// Size of each filler text. With its encoding overhead, it divides the document size limit.
+/// Size of each text that is used to fill a document. It leaves 64 bytes for encoding overhead, so that a whole number
+/// of such updates fills the document to its size limit.
 const FILLING_BYTES: usize = UPDATE_PART_BYTES - 64;
 /// Number of bytes sent to an editor that does not read: more than the buffers between two processes hold.
 const UNREAD_BYTES: usize = 16 << 20;
@@ -21,7 +22,8 @@ async fn two_editors(scene: &Fixture, protocol: Protocol, document: &str) -> Res
     Ok([scene.editor(protocol, document).await?, scene.editor(protocol, document).await?])
 }
 
-/// Waits until an editor receives the reason why an edit was refused. Hocuspocus gets it in a stateless message.
+/// Waits until an editor is told why its edit was refused. A Hocuspocus editor gets the reason as a `stateless` event,
+/// other editors as a `denied` event.
 async fn is_denied(protocol: Protocol, editor: &mut Editor) -> Result<()> {
     let (event, field) = if protocol == Hocuspocus { ("stateless", "payload") } else { ("denied", "reason") };
     let denied = editor.event(event).await?;
@@ -48,11 +50,11 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             is_denied(protocol, &mut ada).await?;
             bob.append("c;").await?;
             ada.until("what others write", |state| state.text == "a;b;c;").await?;
-            // Edits after the refused value are stored.
+            // Check that an edit made after the refused oversized value is still stored.
             ada.append("d;").await?;
             bob.until("a word after the value", |state| state.text == "a;b;c;d;").await?;
-            // That word depends on the refused value, so the server asks the editor for its full state. The room then
-            // lacks only the value.
+            // The edit "d;" depends on the refused value, so the server asks the editor for its full state. Afterwards
+            // the room has all of the editor's content except the oversized value.
             let is_synced = |state: &State| state.text == "a;b;c;d;" && state.look.unsynced.unwrap_or(0) == 0;
             let state = ada.until("all but the value to be synced", is_synced).await?;
             ensure!(state.look.connects == 1, "{} connections", state.look.connects);

@@ -29,8 +29,8 @@ async fn keep_typing(editor: &mut Editor, writer: String, mut stop: watch::Recei
     Ok(typed)
 }
 
-/// Makes all editors type until `losing`, which injects a fault and waits for recovery, completes. Returns the typed
-/// words.
+/// Makes all editors type until the future `losing` completes, and returns the typed words. `losing` injects a fault
+/// and waits for recovery.
 async fn type_through(
     editors: &mut [Editor],
     act: &str,

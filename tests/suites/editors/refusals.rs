@@ -12,8 +12,9 @@ use futures::future::try_join_all;
 use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, one_path, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Waits until an editor is refused access to its document. With y-websocket, the socket is closed with `code`. With
-/// Hocuspocus, whose socket may carry other documents too, the token is denied or only that document is closed.
+/// Waits until an editor is refused access to its document. For y-websocket, the gateway closes the socket with `code`.
+/// A Hocuspocus socket may carry other documents too, so there the gateway denies the token or closes only this
+/// document.
 async fn refusal(protocol: Protocol, code: u16, editor: &mut Editor) -> Result<()> {
     /// Code that Hocuspocus reports when a single document is closed.
     const CLOSED: u16 = 1000;
@@ -43,7 +44,8 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
         let reader = minted(&scene.key, one_path("notes/*", true), now()?)?;
         for protocol in Protocol::ALL {
             let proper = scene.opening(protocol, "notes/a");
-            // The client normalises its URL before sending it, so the `..` must be hidden by escaping the slash.
+            // Use a document path that contains `..`. Where the path is part of the URL, escape the slash, or the
+            // client would resolve the `..` before sending it.
             let untidy = match protocol {
                 YWebsocket | Pycrdt => "notes/..%2Fa",
                 Hocuspocus => "notes/../a",
@@ -63,7 +65,8 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
             if protocol == YWebsocket {
                 cases.push(("a document not to be made", 4404, EditorOptions { create: Some(false), ..proper }));
             }
-            // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
+            // Run the cases concurrently to save time: each takes a few seconds, because the socket of a refused editor
+            // stays open that long.
             let refused = cases.into_iter().map(|(what, code, opening)| async move {
                 let mut editor = scene.kit.open(opening)?;
                 let refused = refusal(protocol, code, &mut editor).await;
@@ -217,7 +220,8 @@ async fn append_as_program(scene: &Fixture, document: &str, text: &str) -> Resul
 /// Disconnects an editor and discards the resulting `closed` events.
 async fn go_offline(editor: &mut Editor) -> Result<()> {
     editor.disconnect().await?;
-    // This response arrives after the `closed` events, so they are all buffered by then.
+    // Make one round trip to the editor. Its response follows all `closed` events, so afterwards those events are all
+    // buffered.
     editor.look().await?;
     while editor.told("closed") {
         editor.event("closed").await?;

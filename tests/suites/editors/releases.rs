@@ -1,7 +1,7 @@
-//! Tests that every supported provider release stays connected, reconnects, and does not flood the gateway with
-//! reconnects.
+//! Tests that every supported release of the Yjs providers stays connected, reconnects, and does not flood the gateway
+//! with reconnects.
 //!
-//! All releases run concurrently, so that a half-minute wait is paid only once.
+//! The idle test waits for half a minute. All releases run concurrently, so that they share this wait.
 
 use std::time::Duration;
 
@@ -16,9 +16,11 @@ use serde_json::json;
 use crate::scene::{Fixture, HOUR, holds_exactly, minted, now, play};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Idle time that an editor must survive. Providers reconnect after 30 s without a message, which they check every 3 s.
+/// Time for which an idle editor must stay connected. A provider reconnects if it has received no message for 30 s, and
+/// it checks this every 3 s.
 const QUIET: Duration = Duration::from_secs(36);
-/// Delay of a slow `token` callback, in milliseconds. It exceeds the 10 s that an earlier gateway version waited.
+/// Time that a slow `token` callback of the provider takes, in milliseconds. An earlier gateway version waited only 10
+/// s for the token, so this delay is longer.
 const SLOW_TOKEN: &str = "12000";
 /// Remaining lifetime of a token that expires while its document is open.
 const SHORT: Duration = Duration::from_secs(15);
@@ -176,7 +178,7 @@ async fn an_oversized_picture_is_removed_from_the_awareness_state() {
             let mut bob = scene.editor(protocol, &document).await?;
             ada.show(json!({"user": {"name": "ada", "portrait": "x".repeat(POSTER_BYTES)}})).await?;
             bob.until("ada without her picture", |state| is_seen(state, "ada", 0)).await?;
-            // Ada's own awareness state loses the picture too.
+            // Check that the oversized picture is also removed from the awareness state that Ada herself sees.
             ada.until("that it is too large", |state| is_seen(state, "ada", 0)).await?;
             ensure!(protocol == Hocuspocus || ada.told("denied"), "y-websocket was not told the reason");
         }

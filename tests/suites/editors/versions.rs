@@ -28,7 +28,7 @@ async fn editing_and_undo_still_work_after_a_version_is_restored() {
         for editor in [&mut ada, &mut bob] {
             editor.until("the good text again", |state| state.text == "abcd").await?;
         }
-        // The restore already removed Ada's last change, so undo reverts the change before it.
+        // Restoring the version already removed Ada's last edit, so her undo reverts the edit before that one.
         ada.undo().await?;
         bob.until("without her second word", |state| state.text == "ab").await?;
         ada.redo().await?;

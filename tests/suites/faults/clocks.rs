@@ -33,8 +33,8 @@ fn a_wall_clock_jump_does_not_change_lease_expiry() {
             let off = lease_over_a_jump(scene, &client, host, seconds).await?;
             scene.evidence.fact(format!("a lease over a jump to {seconds} s"), format!("{off:?} off"));
             scene.check_writes_succeed().await?;
-            // The timestamps of the host's shutdown log prove that its clock was shifted. It restarts with the shifted
-            // clock too.
+            // Stop the host to make it write log lines, whose timestamps prove that its clock was shifted. The host
+            // then restarts with the clock still shifted.
             scene.site.cluster_mut().stop_host(host).await?;
             check_clock_offset(&scene.site.cluster().host_log(host), seconds)?;
             scene.evidence.saw("a host lived in another time");
@@ -63,7 +63,7 @@ fn check_clock_offset(log: &str, seconds: i64) -> Result<()> {
     Ok(())
 }
 
-/// Makes a host's clock jump during a lease, and returns the error of the lease's expiry time.
+/// Makes a host's clock jump during a lease. Returns the difference between the lease's actual and requested duration.
 async fn lease_over_a_jump(scene: &mut Fixture, client: &Client, host: usize, to: i64) -> Result<Duration> {
     let queue = "rooms/timed/queues/jobs";
     let items = vec![NewItem { body: to.to_string().into(), ..Default::default() }];
@@ -83,7 +83,7 @@ async fn lease_over_a_jump(scene: &mut Fixture, client: &Client, host: usize, to
     // The jump comes in the middle of the lease.
     tokio::time::sleep(JUMP_AFTER).await;
     scene.site.jump_clock(host, to)?;
-    // Hold the second delivery with a long lease, so that later rounds do not receive this item.
+    // Receive the item again, this time with a one-hour lease, so that later calls of this function do not receive it.
     let second = receive(WAIT, Duration::from_secs(3_600)).await?;
     let took = began.elapsed();
     ensure!(first.body == second.body, "another item came: {second:?}");

@@ -21,7 +21,7 @@ const LAYOUT: Layout = Layout {
 
 /// Timeout for a host to detect its failed disk and exit.
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
-/// Timeout for a host to use up the space that its store preallocated before the disk was full.
+/// Timeout for a host to notice its full disk. Its store first uses up the space that it had preallocated.
 const USED_UP_WITHIN: Duration = Duration::from_secs(40);
 /// Size of each filler message.
 const STUFFING: usize = 200 << 10;
@@ -65,8 +65,8 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
         scene.site.fill_disk(leader)?;
         used_up(scene, leader, &client).await?;
         scene.check_writes_succeed().await?;
-        // The host restarts repeatedly, and must not mistake the full disk for damage. Files that it deletes at startup
-        // may free space for a while.
+        // Wait for a second exit: the host restarts on the full disk, and must not mistake that for a damaged store.
+        // The exit may take a while, because the host may free some space by deleting files at startup.
         used_up(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk(leader) }).await?;
         scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
@@ -75,7 +75,7 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
     });
 }
 
-/// Writes until a host whose disk is nearly full has ended by itself.
+/// Writes until a host with a nearly full disk runs out of space and exits.
 async fn used_up(scene: &mut Fixture, host: usize, client: &Client) -> Result<()> {
     tokio::select! {
         ended = scene.ends(host, USED_UP_WITHIN) => { ended?; }

@@ -47,7 +47,8 @@ impl Fixture {
         Ok(Fixture { site, ledger, evidence: Evidence::default(), longest_wait: Duration::ZERO })
     }
 
-    /// Returns a room under load and its leader, so that a fault on that host affects the load.
+    /// Returns one of the rooms under load, and the host that leads it. A fault on that host is sure to affect the
+    /// load.
     pub async fn victim(&self) -> Result<(String, usize)> {
         let room = self.ledger.rooms().into_iter().next().context("no room")?;
         let leader = self.site.cluster().leader_of(&room).await?;

@@ -209,7 +209,8 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     let described = client.describe_document(request).await?;
     ensure!(described_text(&described.json)? == text, "a program reads {}", described.json);
     ensure!(described.revision >= kept.revision, "{} is shown as durable of {}", kept.revision, described.revision);
-    // Presence is kept in the leader's memory, and the gateway sends it again to the new leader.
+    // Check that both users are still listed. The old leader held this list only in memory, so the gateway must have
+    // sent it again to the new leader.
     pair.both("that nobody went with the leader", |seen| seen.people == ["Ada", "Bela"]).await?;
     pair.check_requests_and_console(address.trim_start_matches("http://")).await?;
     let panics = cluster.lock().await.panics();

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::{DARK, LIGHT, ROOM, TEST_WITHIN, kit, save_screenshot};
 
-/// Size of a pasted picture that, with its encoding overhead, is a value of 5 MB.
+/// Size of the pasted picture. Together with its encoding overhead, it becomes a 5 MB value in the document.
 const PICTURE_BYTES: usize = (5 << 20) - 100;
 /// Approximate space left in the document before the page writes to it.
 const FREE_BYTES: usize = 1 << 20;
@@ -58,7 +58,8 @@ async fn write_into_a_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> 
     Ok(())
 }
 
-/// Fills a document until about [`FREE_BYTES`] remain, in a root type that the page does not show.
+/// Fills a document until about [`FREE_BYTES`] remain below its size limit. The filler goes into a Yjs root type that
+/// the page does not display.
 async fn fill(client: &Client, document: &str) -> Result<()> {
     const PIECE_BYTES: usize = 500_000;
     let mut replica = Replica::new(YjsClient(7));
@@ -105,7 +106,7 @@ async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Resul
     browser.until_texts(writer, "#saved", is_saved).await?;
     for window in [writer, reader] {
         browser.until_texts(window, ".tiptap p", |texts| texts.iter().any(|text| text == PARAGRAPH)).await?;
-        // The image element stays, but has no `src`.
+        // Check that the refused picture is not shown: its image element remains, but has no `src`.
         browser.until_texts(window, ".tiptap img[src]", |pictures| pictures.is_empty()).await?;
     }
     save_screenshot(&mut browser).await?;

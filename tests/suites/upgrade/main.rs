@@ -34,7 +34,8 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which each mix of versions runs under load after all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// Nesting depth of the test document. The released version accepts any depth, but can read only 256 levels.
+/// Nesting depth of the test document. The released version stores a document of any depth, but can read it only up to
+/// 256 levels.
 const REPLIES: u64 = 300;
 
 #[test]
@@ -126,8 +127,8 @@ async fn read_deep_thread(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
-/// Returns an update of client 1 that nests an array inside the previous one. The first array goes into the root type
-/// `t`.
+/// Returns an update of Yjs client 1 that inserts an array into the array created at the previous clock. The first
+/// array goes into the root type `t`.
 fn reply(clock: u64) -> Vec<u8> {
     const TYPE: u8 = 7;
     let mut update = vec![1, 1, 1];
@@ -139,7 +140,7 @@ fn reply(clock: u64) -> Vec<u8> {
             encode_varint(parent, &mut update);
         }
     }
-    // An array, and no deletions.
+    // The first byte gives the new type (array), and the second an empty delete set.
     update.extend([0, 0]);
     update
 }

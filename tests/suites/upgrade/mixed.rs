@@ -13,7 +13,8 @@ use conclave_workload::patience::eventually;
 
 use crate::{HOSTS, REPLICATED_WITHIN, every_method, level};
 
-/// Checks that old methods are served and new ones refused. The first `old` hosts run the `released` binary.
+/// Checks that a cluster of old and new hosts serves the methods of the released version, and refuses newer methods.
+/// The first `old` hosts run the `released` binary.
 pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
     let cluster = site.cluster();
@@ -37,12 +38,13 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
             [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
-        // An old gateway forwards the new frames. A new host refuses them, but its error does not list the old hosts.
+        // Send the new kinds of frames through an old gateway too, which forwards them. A new host must refuse them,
+        // but in this case its error does not list the old hosts.
         if leader >= old {
             send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
         }
     }
-    // Every follower has applied all entries, and none has stopped.
+    // Check that every follower, old or new, has applied all entries, and that none has stopped.
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
     ensure!(level(site).await? == FeatureLevel::FIRST, "the level has risen beside old hosts");
     let panics = site.cluster().panics();
@@ -81,9 +83,11 @@ fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns a request that sets only its resource name if the method is new, or `None` if it is old.
+/// Returns a minimal request for a method that was added after the first feature level, or `None` for an older method.
+/// The request sets only its resource name.
 fn request_if_new<R: Call>(room: &str) -> Option<R> {
-    // The feature level is checked after the name is parsed, so the name must have the service's format.
+    // Use a resource name that is valid for the method's service. An invalid name would be refused before the feature
+    // level is checked.
     let resource = match R::METHOD.path {
         path if path.contains("QueueService") => format!("{room}/queues/jobs"),
         path if path.contains("DocumentService") => format!("{room}/documents/notes"),

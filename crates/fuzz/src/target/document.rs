@@ -1,5 +1,5 @@
-//! Fuzzes sequences of updates to one document. An admitted update without a clock gap must leave nothing pending in
-//! yrs.
+//! Fuzzes sequences of updates to one document. If the server accepts an update and has all its dependencies, yrs must
+//! apply it completely and keep nothing pending.
 
 use bytes::Bytes;
 use conclave_document::{Replica, ReplicaError, admit};
@@ -52,7 +52,7 @@ impl Target for Documents {
             }
             let mut next = held.clone();
             next.keep(update.clone(), &clocks);
-            // The update would make the document unreadable, so continue without it.
+            // Skip the update if the document could no longer be read or compacted with it.
             if next.check().is_err() {
                 outcome = Outcome::Unread;
                 continue;
@@ -67,8 +67,8 @@ impl Target for Documents {
     }
 }
 
-/// Applies an accepted update to a client replica. Sets the replica to `None` once types are nested too deeply for it
-/// to read.
+/// Applies an accepted update to a client's copy of the document. Sets the copy to `None` once the document's types are
+/// nested too deeply for the client to read.
 fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
     let Some(follower) = replica else { return };
     match follower.apply(update) {
@@ -77,7 +77,8 @@ fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
             assert_eq!(follower.clocks(), held.clocks, "a client counts other clocks");
         }
         Err(ReplicaError::OutOfRange { .. } | ReplicaError::SplitsCharacter { .. }) => panic!("an update is no edit"),
-        // The replica does no garbage collection, so it may fail on content that the server has collected. Rebuild it.
+        // The client's copy keeps deleted content that the server has garbage-collected, and may fail on that content.
+        // After such a failure, rebuild the copy from all updates.
         Err(ReplicaError::Document(_)) => {
             let mut anew = Replica::new(YjsClient(99));
             let applied = held.log.iter().try_for_each(|update| anew.apply(update).map(drop));

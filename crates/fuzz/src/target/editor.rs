@@ -35,7 +35,8 @@ const STEPS: usize = 19;
 /// Names of the room and the document that the editor opens.
 const ROOM: &str = "rooms/r";
 const NAME: &str = "d";
-/// Maximum replies before a script must be idle. Each step makes few requests, or up to [`MAX_BURST`] for a burst.
+/// Maximum number of replies at the end of a script; a connection that needs more is considered to loop forever. A
+/// script step causes only a few requests, or up to [`MAX_BURST`] if the step is a burst.
 const MAX_ANSWERS: usize = 100_000;
 const MAX_BURST: usize = 2_000;
 
@@ -83,8 +84,8 @@ struct Play {
     editor: Editor,
     room: Room,
     closed: bool,
-    /// Number of messages that Hocuspocus counts as changes (sync step 1 and updates). The next two fields count those
-    /// reported as durable and as rejected.
+    /// Number of sent messages that Hocuspocus counts as changes: sync step 1 and updates. `durable` and `refused`
+    /// count how many of them were reported as durable and as rejected.
     sent: u64,
     durable: u64,
     refused: u64,
@@ -203,7 +204,8 @@ impl Play {
         self.take(ServerFrame { subscription: 1, body, ..Default::default() });
     }
 
-    /// Delivers arbitrary bytes as a server frame, if they decode. The frame is never marked as a reply.
+    /// Delivers arbitrary bytes as a frame from the room, if they decode. Clears `reply_to`, so that the frame never
+    /// answers a request.
     fn raw(&mut self, bytes: &[u8]) {
         if let Ok(frame) = ServerFrame::decode(bytes)
             && !matches!(frame.body, Some(Response::Live(_)))
@@ -238,8 +240,8 @@ impl Play {
         assert!(self.durable <= self.sent, "{} of {} messages are durable", self.durable, self.sent);
     }
 
-    /// Answers all open requests on both sides, then checks that every message has a status. A rejected message may
-    /// later have become durable too.
+    /// Answers all open requests of the editor and of the room. Then checks that each change from the editor was
+    /// reported as durable or as rejected. A change may be reported as both: first rejected, later durable.
     fn answer_until_idle(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);

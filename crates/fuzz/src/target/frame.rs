@@ -101,7 +101,8 @@ fn check_server(frame: &[u8]) -> bool {
     true
 }
 
-/// Checks that a parsable client frame is still parsable after the gateway rewrites it for resending.
+/// Checks that a parsable client frame stays parsable after the changes that the gateway makes before it resends a
+/// frame, such as removing the sequence number.
 fn check_rewritten_frame(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");

@@ -1,4 +1,5 @@
-//! Checks the invariants of a document whose updates were all admitted and have no clock gaps.
+//! Checks the invariants of a document as the server stores it: every update passed the server's check, and no update
+//! has a missing dependency.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -54,7 +55,7 @@ impl Held {
         Ok(base)
     }
 
-    /// Checks that the document, encoded as one update, is admitted and has the same clocks.
+    /// Checks that the document, encoded as one update, passes the server's update check and has the same state vector.
     fn check_encoded(&self, whole: &[u8]) {
         let clocks = if whole.len() > MAX_UPDATE_BYTES { return } else { admit(whole) };
         let clocks = clocks.unwrap_or_else(|error| panic!("what was encoded is not admitted: {error}"));
@@ -92,8 +93,8 @@ impl Held {
         }
     }
 
-    /// Checks a client that applies the updates one by one. It does no garbage collection, so it may fail on content
-    /// that the server has collected.
+    /// Checks the document of a client that applies the updates one by one. Skips the check if the client cannot apply
+    /// an update. That can happen because the client keeps deleted content that the server has garbage-collected.
     fn check_followed(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
@@ -111,7 +112,8 @@ impl Held {
         assert_eq!(nothing.added, [], "a client lacks something of itself");
     }
 
-    /// Splits the document and checks that the parts are admitted in order and give the same clocks.
+    /// Splits the document into several updates. Checks that the server accepts them in order, and that together they
+    /// give the same state vector.
     fn check_parts(&self, whole: &Bytes, max_bytes: usize) {
         let parts = match split(whole, max_bytes) {
             Ok(parts) => parts,
@@ -127,7 +129,8 @@ impl Held {
         }
         assert_eq!(sent.clocks, self.clocks, "the parts have other clocks");
         match compact(None, &sent.log, &sent.clocks) {
-            // Applying the parts one by one may order elements differently than applying the whole.
+            // `Different` is allowed: applying the parts one by one may order elements differently than applying the
+            // unsplit update.
             Ok(_) | Err(CompactionError::Different) => {}
             Err(error) => panic!("the parts make no document: {error}"),
         }

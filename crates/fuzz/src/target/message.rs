@@ -75,7 +75,8 @@ fn messages(dialect: &Dialect) -> Vec<Bytes> {
     ];
     messages.extend(dialect.stateless("grüße"));
     messages.extend(dialect.close("bye"));
-    // Message kinds that Conclave has no encoder for, such as token with version, awareness query, and ping.
+    // Hand-encode the messages that Conclave has no encoder for, such as a token with a version, an awareness query and
+    // a ping.
     let name: &[u8] = if *dialect == Dialect::YWebsocket {
         &[]
     } else {
@@ -129,7 +130,8 @@ fn remember(parts: &[Bytes]) {
     assert_eq!(awareness::decode(&heard.all()), Ok(vec![]), "somebody stays who has gone");
 }
 
-/// True if the awareness update decodes. Several sources together may exceed the entry limit of one update.
+/// True if the awareness update decodes. An update with too many entries also passes, up to a bound, because it may
+/// combine the entries of several editors.
 fn can_be_read(update: &[u8]) -> bool {
     match awareness::decode(update) {
         Ok(_) => true,

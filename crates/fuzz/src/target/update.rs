@@ -1,5 +1,5 @@
-//! Fuzzes single updates. An admitted update must survive applying, encoding, compaction, JSON export, splitting and
-//! resending.
+//! Fuzzes single updates. If the server accepts an update, then applying, encoding, compacting, exporting as JSON,
+//! splitting and resending it must all work.
 
 use bytes::Bytes;
 use conclave_document::{CompactionError, UpdateError, admit, split, validate};
@@ -13,9 +13,11 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// Admission test-applies updates up to this size, so a document made of one such update must be readable.
+/// Size up to which the server's check applies an update as a trial. An accepted update of at most this size must
+/// therefore give a readable document.
 const REHEARSED_BYTES: usize = 4 << 10;
-/// Limits on nested types and clients in the synthetic document that supplies an update's dependencies.
+/// Limits for the document that is generated to hold an update's dependencies: arrays per client, and number of
+/// clients.
 const MAX_TYPES: u64 = 40;
 const MAX_CLIENTS: usize = 100;
 
@@ -103,8 +105,8 @@ fn built_on(clocks: &UpdateClocks) -> Clocks {
     known
 }
 
-/// Builds a document that contains an update's dependencies: sibling arrays, followed by deleted elements. Returns
-/// `None` if it would be too large.
+/// Builds a document that contains every element which an update depends on. Each client's clocks are filled with
+/// sibling arrays first, and then with deleted elements. Returns `None` if the document would be too large.
 fn ground(clocks: &UpdateClocks) -> Option<Held> {
     let known = built_on(clocks);
     if known.is_empty() {

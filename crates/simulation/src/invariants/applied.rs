@@ -1,7 +1,7 @@
 //! Invariant I4: replicas that have applied the same entries hold the same state, byte for byte.
 //!
-//! Compacted documents are excluded, because each replica writes them independently. The workload's clients compare
-//! their content instead.
+//! Compacted documents are not compared, because each replica compacts on its own and may store different bytes. The
+//! workload's clients compare the content of documents instead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::machine::Machine;
 
-/// Offset of the class byte in a state key, after the group number.
+/// Offset of the byte that gives the class (kind of data) of a state machine key. It follows the two-byte group number.
 const CLASS_AT: usize = 2;
 
 /// Final state of one group's replicas, by machine: the applied index and a digest of the state.

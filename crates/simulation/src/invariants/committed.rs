@@ -22,8 +22,8 @@ impl Committed {
         engine: &dyn Engine,
         replica: &GroupStatus,
     ) -> Result<Vec<String>, EngineError> {
-        // Check only applied entries: they are committed and on this disk, while merely committed ones may not be
-        // written yet.
+        // Check only applied entries, which are both committed and on this disk. An entry that is committed but not yet
+        // applied may not be on this disk yet.
         let Some(applied) = replica.applied else { return Ok(Vec::new()) };
         let group = u32::from(replica.group.0);
         let from = self.compared.get(&(machine.to_owned(), group)).copied().unwrap_or_default();

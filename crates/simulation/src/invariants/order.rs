@@ -5,7 +5,8 @@ use super::Observation;
 pub fn check(observation: &Observation<'_>) -> Option<String> {
     let replica = observation.replica;
     let (purged, applied, last) = (replica.purged, replica.applied, replica.last);
-    // The commit index is not checked: it is relearned after a restart, so the applied index may be ahead of it.
+    // The commit index is not checked. After a restart a replica must learn it again, and until then it may be lower
+    // than the applied index.
     let kept = purged <= applied && applied <= last;
     (!kept).then(|| {
         format!(

@@ -1,8 +1,9 @@
 //! Invariants I1 and I6: only one process leads in a given leader term, and a process's term, commit index and applied
 //! index never decrease.
 //!
-//! They may decrease across a crash, because unsynced data was never acknowledged. A restarted leader must not resume
-//! its leadership, because its in-memory leases and barriers are lost.
+//! These three values may decrease across a crash, which loses unsynced data. That is safe, because unsynced data was
+//! never acknowledged. A restarted leader must not resume its leadership, because the crash lost its in-memory leases
+//! and read barriers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -63,7 +63,8 @@ impl Wires {
                 let place = |host: usize| order.iter().position(|placed| *placed == host).unwrap_or_default();
                 let far = |from: usize, to: usize| {
                     let apart = place(from).abs_diff(place(to));
-                    // In a ring of three all hosts are neighbours, so use a line instead.
+                    // In a ring of three hosts, each is a neighbour of both others, and no link would be cut. Arrange
+                    // three hosts in a line instead.
                     apart > 1 && (hosts.len() == 3 || apart < hosts.len() - 1)
                 };
                 Cut { what: What::BothWays, pairs: pairs(&far) }

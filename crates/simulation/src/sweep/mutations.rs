@@ -12,10 +12,11 @@ use crate::outcome::Finding;
 
 /// This bug is skipped, because the simulated network never corrupts bytes. The suites with real processes cover it.
 const NOT_HERE: Bug = Bug::SkipSnapshotChecksum;
-/// Number of searches per bug, each starting at a different seed. Their mean decides the result.
+/// Number of searches per bug. A search runs consecutive seeds until one catches the bug, and each search starts at a
+/// different seed. The mean number of seeds needed decides the result.
 const SEARCHES: u64 = 4;
 const APART: u64 = 1_000;
-/// Maximum seeds per search, and the highest acceptable mean.
+/// Maximum number of seeds in one search for a bug, and the highest acceptable mean number of seeds per search.
 const MOST_SEEDS: u64 = 100;
 const GOOD_MEAN: f64 = 50.0;
 

@@ -12,7 +12,8 @@ use crate::outcome::{Expired, Finding, Outcome};
 
 /// A sweep with at least this many seeds must cover every fault kind. A smaller one may miss a kind by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Workload operations that are in neither `RareCall::KINDS` nor the set that each run must perform.
+/// Additional operations that a sweep must cover. They are not in `RareCall::KINDS`, and a single run need not perform
+/// them.
 const OPERATIONS: [&str; 3] = ["get queue", "list queues", "list documents"];
 
 /// Returns the operations that must be acknowledged at least once in a sweep.
@@ -84,7 +85,8 @@ impl Summary {
             missing.push("no seed was played".to_owned());
         }
         if options.expiries.is_some() {
-            // Lease expiry runs check their own coverage; the sweep requires nothing more.
+            // Each run that tests lease expiry checks by itself that enough happened, so no check across all runs is
+            // needed.
             return missing;
         }
         if self.seeds >= SEEDS_FOR_ALL_KINDS {

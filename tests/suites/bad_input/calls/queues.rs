@@ -1,5 +1,5 @@
-//! Invalid queue requests with one mistake each, used both as unary calls and as session frames. Mistakes common to all
-//! requests have their own table.
+//! Invalid queue requests with one mistake each, used both as unary calls and as session frames. Mistakes that are not
+//! specific to queues are listed in other modules.
 
 use bytes::Bytes;
 use conclave_proto::v1::client_frame::Body;
@@ -75,7 +75,8 @@ pub fn mistakes() -> Vec<Mistake> {
     all
 }
 
-/// Returns one request of each kind that needs a scope, with that scope. The requests address an existing queue.
+/// Returns one request of each kind that needs a permission, together with the name of that permission (its scope). The
+/// requests address an existing queue.
 pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
     let rows = [
         ("create a queue without the scope", "queues.send", create(NOTHING, QueueSettings::default())),
@@ -105,7 +106,8 @@ pub fn consume(queue: &str) -> ConsumeItemsRequest {
     ConsumeItemsRequest { parent: queue.into(), ..Default::default() }
 }
 
-/// Returns a move that must be refused for a token that may receive from the source but not send to the destination.
+/// Returns a request that moves items to another queue. It must be refused for a token that may receive from the source
+/// queue but may not send to the destination.
 pub fn move_without_send_scope() -> Call {
     let (method, request) = unary(move_items(QUEUE, NOTHING));
     bytes("a move to where one may not send", method, vec![request], needs("queues.send"))
@@ -144,7 +146,8 @@ fn missing() -> Vec<Mistake> {
     rows.chain(crooked.into_iter().map(|(name, body)| (name, body, bad_name("queue")))).collect()
 }
 
-/// Returns requests that name deliveries which the queue never made. The queue's only item was never received.
+/// Returns requests with delivery ids that the queue never issued. No id is valid, because the queue's only item was
+/// never received.
 fn forged() -> Vec<Mistake> {
     let unknown = |index: usize| refused(Code::InvalidArgument, Reason::DeliveryUnknown).with("index", index);
     let ids: [&[(u64, u32)]; 5] = [&[(99, 1)], &[(1, 1)], &[(0, 1)], &[(1, 0)], &[(u64::MAX, u32::MAX)]];

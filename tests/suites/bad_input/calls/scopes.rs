@@ -155,7 +155,7 @@ pub fn paths(place: &Fixture) -> Vec<Call> {
         call("a renaming to a path that is read-only", RENAME, rename(&at("drafts/a"), &at("notes/a")), no_edit()),
         call("a renaming to a path of no grant", RENAME, rename(&at("drafts/a"), &at("letters/a")), no_edit()),
         call("a deletion of a path that is read-only", DELETE_DOCUMENT, delete(&at("notes/a")), no_edit()),
-        // The scope check passes, but a read-only grant does not create the document.
+        // The token may open this path, but is read-only there. Opening must therefore not create the missing document.
         call("opening makes nothing that is read-only", OPEN, missing, no_document()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))

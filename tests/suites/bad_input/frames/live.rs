@@ -214,8 +214,8 @@ pub fn unnumbered(place: &Fixture) -> Vec<Case> {
     ]
 }
 
-/// Returns frames sent with every permission except the needed one. Reading the room stays allowed, to check that the
-/// session continues.
+/// Returns frames that are sent with every permission except the one that they need. The token may still read the room,
+/// so that the test can check that the session continues afterwards.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, rights: Rights| {
         move |name, frame: Bytes| {

@@ -30,20 +30,24 @@ use crate::place::{Fixture, make_room};
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";
 
-/// Number of ephemeral messages: far more than all ring buffers and flow-control windows on the path can hold.
+/// Number of ephemeral messages to send. It is far more than all buffers and flow-control windows between sender and
+/// subscriber can hold, so some must be dropped.
 const EPHEMERAL: u64 = 2_000;
 const EPHEMERAL_BYTES: usize = 32 << 10;
 const POSTS: u64 = 4_000;
 const POST_BYTES: usize = 2 << 10;
 const PUSHES: u64 = 2_000;
 const WORD: &str = "what is typed while nobody looks; ";
-/// Maximum number of the author's frames in flight. It is small enough that the byte limit never blocks the author.
+/// Maximum number of frames that the writing client has in flight. So few frames stay below the session's limit on
+/// unacknowledged bytes, so that limit never blocks the client.
 const WINDOW: usize = 256;
 /// Number of sequential posts whose round-trip time is measured.
 const PROBES: u64 = 200;
-/// Maximum memory growth of the gateway, and of the hosts, while 64 MB of messages are sent.
+/// Allowed memory growth while 64 MB of messages are sent. It applies to the gateway, and separately to all hosts
+/// together.
 const KEPT_BYTES: u64 = 32 << 20;
-/// Allowed slowdown of a round trip while the subscriber is stalled: a factor, plus a margin for a busy machine.
+/// Allowed round-trip time while the subscriber does not read: the earlier time multiplied by the first value, plus the
+/// second value as a margin for a busy machine.
 const SLOWER: (u32, Duration) = (4, Duration::from_millis(20));
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
@@ -71,7 +75,7 @@ async fn never_reads(place: &Fixture) -> Result<()> {
     let after = author.probe().await?;
     let (factor, beside) = SLOWER;
     ensure!(after <= before * factor + beside, "a post took {after:?} beside the follower, {before:?} before");
-    // The active reader has received everything while the stalled subscriber still reads nothing.
+    // Check that the normal subscriber receives everything, although the stalled subscriber still reads nothing.
     reading.await?.context("the one who reads")?;
     reader.close().await;
 
@@ -190,7 +194,8 @@ struct Streams {
 impl Streams {
     async fn open(client: &RawClient) -> Result<Streams> {
         let mut ephemeral = client.stream(RECEIVE_EPHEMERAL, encoded(listen(ROOM, ""))).await?;
-        // Wait until the ephemeral stream is live. The durable streams can catch up later.
+        // Wait until the stream of ephemeral messages is subscribed, because those messages are not stored. The other
+        // streams need no wait, because they can read stored events later.
         ephemeral.message().await?.context("no Live")?;
         Ok(Streams {
             log: client.stream(FOLLOW, encoded(follow(ROOM, 0))).await?,
@@ -230,7 +235,7 @@ async fn element(stream: &mut Streaming<Bytes>, kind: fn(Bytes) -> Result<Update
     kind(stream.message().await?.context("the stream ended")?)
 }
 
-/// Reads an element of one method's stream.
+/// Defines a function that decodes one response of a streaming method into an `UpdateKind`.
 macro_rules! kind {
     ($name:ident, $response:ident, $module:ident) => {
         fn $name(element: Bytes) -> Result<UpdateKind> {
@@ -248,7 +253,8 @@ kind!(document_kind, OpenDocumentResponse, open_document_response);
 kind!(ephemeral_kind, ReceiveEphemeralResponse, receive_ephemeral_response);
 kind!(room_kind, WatchRoomResponse, watch_room_response);
 
-/// Everything that was sent, and that a subscriber must account for.
+/// Everything that was sent. A subscriber must receive all of it, except for ephemeral messages that are reported as
+/// dropped.
 struct Wanted {
     posts: u64,
     text: String,

@@ -101,7 +101,8 @@ async fn full_queue(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// A consumer that never acks or nacks gets only as many leases as its window allows, whatever credit it claims.
+/// A consumer that never acks or nacks gets no more deliveries than its `window` (its limit of open deliveries),
+/// however much flow-control credit it grants.
 async fn one_window(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/hoarded";
     let items = vec![item("work"); 50];

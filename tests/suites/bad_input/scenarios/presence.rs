@@ -51,7 +51,7 @@ async fn name_held(place: &Fixture) -> Result<()> {
     still_reached(place, name).await?;
     holder.ask(2, Body::DetachParticipant(detach(&path, "")));
     served(&mut holder, 2).await?;
-    // The name is free now.
+    // The first session has detached its participant, so the other session can now use the name.
     other.ask(3, Body::AttachParticipant(attach(name)));
     served(&mut other, 3).await
 }

@@ -63,8 +63,8 @@ async fn too_many(place: &Fixture) -> Result<()> {
     refused_with(&mut session, last + 3, &limit).await
 }
 
-/// Frames without a sequence number do not end the stream. A failure is reported on the subscription, and a frame for
-/// an unknown subscription is ignored.
+/// Subscription frames without a sequence number do not end the stream. If such a frame fails, the error is sent under
+/// its subscription id. A frame for an unknown subscription is ignored.
 async fn without_a_sequence(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));

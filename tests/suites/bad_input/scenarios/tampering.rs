@@ -18,10 +18,11 @@ use crate::expected::{need_sync, no_update};
 use crate::place::{Fixture, ROOM};
 use crate::updates;
 
-/// Number of updates with missing dependencies, the same as in the measurement of yrs.
+/// Number of updates with missing dependencies to send. The cost of such updates in yrs was measured with the same
+/// number.
 const ORPHANS: u64 = 8_000;
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
-/// Number of rounds per seed. Each round has its own author.
+/// Number of rounds of random edits per seed. Each round uses a new Yjs client id.
 const ROUNDS: u64 = 25;
 const EDITS_OF_A_ROUND: u32 = 40;
 
@@ -38,7 +39,8 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     all
 }
 
-/// Updates with missing dependencies are refused instead of buffered, so the cost per update stays constant.
+/// Updates with missing dependencies are refused instead of buffered. No backlog builds up, so the cost per update
+/// stays constant.
 async fn missing_parents(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
@@ -55,7 +57,8 @@ async fn missing_parents(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// A huge run is valid, because garbage collection writes such runs. Its cost must depend only on its encoded size.
+/// An update with a huge range of garbage-collected elements is valid, because Yjs writes such ranges too. The cost of
+/// processing it must depend only on its encoded size, not on the number of elements.
 async fn longest_run(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/run";
     place.client.push_update(push(document, updates::longest_run())).await?;
@@ -65,8 +68,8 @@ async fn longest_run(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// Pushes an element whose parent is a letter. Validation sees only the update's bytes, so it accepts the update.
-/// Loading the document garbage-collects the element, as Yjs does.
+/// Pushes an element whose parent is a text character instead of a container. The server accepts the update, because
+/// validation sees only the update and not the parent. Loading the document garbage-collects the element, as Yjs does.
 async fn inside_a_letter(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/inside";
     let (letter, inside) = (updates::letter(1), updates::inside_a_letter(2, 1));
@@ -81,7 +84,8 @@ async fn inside_a_letter(place: &Fixture) -> Result<()> {
     check_readable(place, document).await.map(drop)
 }
 
-/// Pushing a known update again changes nothing. An update that only partly overlaps known content is refused.
+/// Pushing an update that the document already contains changes nothing. An update that mixes such content with new
+/// content is refused.
 async fn known_updates(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/known";
     let mut replica = Replica::new(YjsClient(5));
@@ -122,7 +126,7 @@ async fn tampered(place: &Fixture, seed: u64) -> Result<()> {
     Ok(())
 }
 
-/// Returns one round of an author's updates: each one first corrupted, then unchanged.
+/// Generates one round of random edits. Each update is returned twice: first a corrupted copy, then the original.
 fn edits(random: &mut Random, round: u64) -> Result<Vec<Bytes>> {
     let author = round * 10 + 100;
     let mut replica = Replica::new(YjsClient(author));
@@ -172,7 +176,7 @@ impl Random {
     }
 }
 
-/// Checks that the error is one of the two that an update may get, and returns its reason.
+/// Checks that a refused update got `NeedSync` or `UpdateInvalid`, and returns that reason.
 fn typed(error: &ClientError) -> Result<Reason> {
     match error.reason {
         Some(Reason::NeedSync) => need_sync().check(error)?,

@@ -21,7 +21,7 @@ pub struct Room {
     /// Unanswered durable requests, in order.
     pushes: VecDeque<u64>,
     others: VecDeque<(u64, Request)>,
-    /// Sequence numbers and sizes of the durable frames whose replies the session has not yet acknowledged.
+    /// Sequence number and size of each write request whose reply the session has not yet acknowledged.
     kept: VecDeque<(u64, usize)>,
 }
 
