@@ -1,9 +1,9 @@
-//! Runs the timed work that is due on the applied clock.
+//! Runs the work of timers whose deadlines the shard's clock has reached.
 //!
-//! Time passing changes nothing by itself: the leader watches the first entry of the due index and proposes an
-//! `Advance`. To keep each log entry quick to apply, the work is bounded by the command's limit (counted in records,
-//! not in due entries) and by the bytes of the items touched. If the outcome reports more work, the leader proposes
-//! another `Advance`.
+//! Time passing changes nothing by itself. The leader watches the earliest timer in the due index, which lists all
+//! timers by deadline, and proposes an `Advance` when that timer is due. Two limits keep each log entry quick to apply:
+//! the number of records changed (not of timers), which the command sets, and the bytes of the items touched. If the
+//! outcome reports more work, the leader proposes another `Advance`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -52,11 +52,11 @@ impl Budget {
     }
 }
 
-/// Runs the work that is due on the applied clock: expires leases, sessions, request ids and acks, and purges deleted
-/// rooms.
+/// Runs the timers that are due on the shard's clock: expires leases, sessions, request ids and acks, and purges
+/// deleted rooms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advance {
-    /// Maximum number of records to change. At least one due entry is always handled.
+    /// Maximum number of records to change. At least one due timer is always handled.
     pub limit: u32,
 }
 
@@ -104,7 +104,7 @@ impl Revisions {
     }
 }
 
-/// Handles one due entry.
+/// Runs the work of one timer that is due.
 fn handle(
     state: &mut State<'_>,
     deadline: Timestamp,
@@ -122,7 +122,8 @@ fn handle(
         Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
-            // The room is being deleted, so only drop the timer. The purge removes the room's records.
+            // The room is being deleted, so the timer is dropped without doing its work. The job that purges the room
+            // removes the room's records.
             budget.spend(1);
             state.unschedule(deadline, &due);
             Ok(())

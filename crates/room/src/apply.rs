@@ -40,8 +40,8 @@ impl<'a> Batch<'a> {
         self.run(stamp.into(), commands, true)
     }
 
-    /// Like [`Self::apply`], for entries whose outcomes no client is waiting for. Lease outcomes may then omit the
-    /// delivered items.
+    /// Like [`Self::apply`], for entries whose outcomes no client is waiting for. The outcome of a command that leases
+    /// items may then omit the delivered items.
     pub fn follow(&mut self, stamp: impl Into<Stamp>, commands: Vec<Command>) -> Result<Applied, TableError> {
         self.run(stamp.into(), commands, false)
     }
@@ -73,8 +73,8 @@ pub fn apply(
     Ok((applied, batch.finish().0))
 }
 
-/// Returns the applied-clock time at which the shard next needs an `Advance`, or `None` if no timer is pending. An
-/// early `Advance` does nothing.
+/// Returns the time on the shard's clock at which the next timer is due and an `Advance` is needed, or `None` if no
+/// timer is pending. An `Advance` that is applied before that time does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
     let from = keys.due_from(ShardHeader::load(reads, &keys)?.due_from);
@@ -82,7 +82,7 @@ pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timest
     head.map(|(key, _)| keys.parse_due(&key).map(|(deadline, _)| deadline)).transpose()
 }
 
-/// True if the writes touch the due index, which [`next_due`] reads.
+/// True if the writes add or remove a timer, so the result of [`next_due`] may have changed.
 pub fn change_due(group: GroupId, writes: &Writes) -> bool {
     let keys = Keys::new(group);
     let (from, end) = (keys.due_from(Timestamp(0)), keys.due_end());
@@ -100,7 +100,8 @@ fn run_all(state: &mut State<'_>, commands: Vec<Command>, outcomes: &mut Vec<Out
             }
             sends.end(state)?;
         } else if matches!(command.operation, Operation::SendRun(_)) {
-            // Apply the sends one by one: the session has no record yet, or one of the sends may be refused.
+            // Split the merged command and apply its sends one by one. They cannot be applied together, because the
+            // session has no stored record yet or one of the sends may be refused.
             run_all(state, command.into_frames(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);

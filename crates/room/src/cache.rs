@@ -13,8 +13,8 @@ pub(crate) struct Cache<K, V> {
     journal: Vec<(K, Option<Slot<V>>)>,
     /// True while a savepoint is open, so that changes can be rolled back.
     is_journaled: bool,
-    /// Keys that were set or found missing since this list was last drained, possibly with duplicates. The list avoids
-    /// scanning the cache, which holds many more records than a batch touches.
+    /// Keys that were set or found missing since this list was last drained, possibly with duplicates. With this list,
+    /// the end of a batch visits only these keys instead of the whole cache, which is much larger.
     touched: Vec<K>,
 }
 
@@ -146,8 +146,8 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// Evicts the cache entries of missing or deleted records. Only for a cache without dirty records, when no rollback
-    /// is possible any more.
+    /// Evicts the cache entries of missing or deleted records. Call only when no record is dirty and no savepoint is
+    /// open.
     pub fn forget_missing(&mut self) {
         for key in self.touched.drain(..) {
             if self.slots.get(&key).is_some_and(|slot| slot.value.is_none()) {

@@ -34,8 +34,8 @@ pub(crate) trait Record: Sized {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError>;
 
-    /// Estimates the bytes that [`Self::write`] produces, so the buffer rarely has to grow. If the estimate is exact,
-    /// the buffer is passed on as it is.
+    /// Estimates the bytes that [`Self::write`] produces, so the encoding buffer rarely has to grow. If the estimate is
+    /// exact, the buffer becomes the encoded value without a further allocation.
     fn expected_bytes(&self) -> usize {
         64
     }

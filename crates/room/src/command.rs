@@ -34,7 +34,8 @@ impl Command {
             return Some(next);
         };
         let follows = frame.sequence.0.checked_add(self.operation.simple_send_count() as u64) == Some(next_frame.sequence.0)
-            // All merged frames use the last frame's `acknowledged`, so that value must not cover a merged frame.
+            // The merged command has one `acknowledged` value, taken from its last frame. That value must be below the
+            // first merged sequence number, or a frame would acknowledge its own reply.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
             && next_frame.session == frame.session
             && next_frame.room == frame.room
@@ -96,7 +97,8 @@ impl From<Timestamp> for Stamp {
 /// Source of a command, which determines how a retry of the command is detected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// Proposed by the host itself, for timers and dispatch. The host never retries such a command blindly.
+    /// Proposed by the host itself, for example to run timers or to hand items to consumers. The host never retries
+    /// such a command blindly.
     Host,
     /// A unary call without a request id, which cannot be retried safely.
     Call { participant: ParticipantName },
@@ -119,8 +121,7 @@ pub struct SessionFrame {
 }
 
 impl Operation {
-    /// Returns the number of frames that this operation represents if each sends one item without options, and
-    /// otherwise 0.
+    /// Returns the number of sends in this operation if each has one item without options, and otherwise 0.
     fn simple_send_count(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
@@ -162,12 +163,13 @@ pub enum Receiver {
 }
 
 impl Receiver {
-    /// True if this receiver's leases belong to the given participant and consumer, whose next stream gets those
-    /// deliveries again.
+    /// True if a lease taken by this receive call belongs to the given participant and consumer. The delivery is then
+    /// sent again on the next stream that this consumer opens.
     pub(crate) fn belongs_to(&self, by: &ParticipantName, consumer: &str) -> bool {
         match self {
             Receiver::Consumer { participant } => participant == by,
-            // Receives without a consumer name use the participant's name.
+            // A receive without a consumer name is stored under the participant's name. Such leases belong to no named
+            // consumer, so they are excluded.
             Receiver::Request { participant, .. } => participant == by && consumer != by.as_str(),
             Receiver::Unnamed | Receiver::Session { .. } => false,
         }

@@ -69,7 +69,7 @@ impl Record for DocumentHeader {
     }
 }
 
-/// The value of a document's directory entry.
+/// Stored as the value of the key that maps a document's path to its number.
 impl Record for DocumentNumber {
     const NAME: &'static str = "document directory";
 

@@ -30,20 +30,21 @@ pub use swap::swap_base;
 pub use sweep::{SweepCursor, sweep};
 pub(crate) use update::UpdateRecord;
 
-/// Size of one base chunk: small compared with the block cache, and large compared with a key.
+/// Size of the chunks in which a compacted document is stored: small compared with the RocksDB block cache, and large
+/// compared with a key.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 
 /// Compaction state of a document on this replica. Before the first document compaction there is no header, and every
 /// update is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LocalHeader {
-    /// The base contains all updates up to this revision.
+    /// The compacted document (the base) contains all updates up to this revision.
     pub base_revision: Revision,
     /// Every update after this revision is still stored individually.
     pub kept_from: Revision,
-    /// Bytes of the base.
+    /// Size of the compacted document in bytes.
     pub base_bytes: u64,
-    /// Number of updates merged into the base. `bytes` is their total size.
+    /// Number of updates merged into the compacted document. `bytes` is their total size.
     pub updates: u64,
     pub bytes: u64,
 }

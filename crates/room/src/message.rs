@@ -35,7 +35,7 @@ pub(crate) struct MessageLog {
     /// The revision of the newest message; 0 before the first.
     pub last: Revision,
     pub retention: MessageRetention,
-    /// Deadline of the log's due entry.
+    /// Deadline of the timer that trims the log.
     pub due: Option<Timestamp>,
 }
 
@@ -61,7 +61,8 @@ impl MessageLog {
         if self.is_too_long() { Some(soon) } else { self.oldest_ends().map(|ends| ends.max(soon)) }
     }
 
-    /// Schedules a trim if one is needed. An earlier due entry is left in place, because it reschedules when it fires.
+    /// Schedules a trim if one is needed. If the trim timer is already set for an earlier time, it stays: when it
+    /// fires, it schedules the next trim.
     fn watch(&mut self, state: &mut State<'_>, room: RoomUid) {
         if let Some(look_at) = self.look_at(state.clock(), SPACING_MS)
             && self.due.is_none_or(|due| look_at < due)

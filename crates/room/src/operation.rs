@@ -53,7 +53,8 @@ macro_rules! operations {
     };
 }
 
-/// Type number of [`PushUpdate`]. Hosts look up the stored outcome of a push before they admit the update.
+/// Type number of [`PushUpdate`]. Hosts use it to look up the stored outcome of a retried push before they validate the
+/// update.
 pub(crate) const PUSH_KIND: u8 = 7;
 
 // Name, module and kind of each operation. Kinds are stored, so never change or reuse a kind. Operations that only
@@ -95,8 +96,8 @@ impl Operation {
         }
     }
 
-    /// True if the operation's outcome is stored for retries. A retried lease is detected by its in-flight records
-    /// instead.
+    /// True if the operation's outcome is stored for retries. False for leasing items, where a retry is recognised by
+    /// the stored leases instead.
     pub fn is_durable(&self) -> bool {
         self.kind().is_some()
     }

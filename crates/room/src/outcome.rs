@@ -30,8 +30,8 @@ pub enum Outcome {
     /// The session is unknown, and the client can start a new session without losing data.
     SessionUnknown,
     Sent {
-        /// Number of the first new item. If all items are duplicates, the number of the first one's original, or 0 if
-        /// unknown.
+        /// Number of the first new item. If all items are duplicates, the number of the earlier item that the first one
+        /// duplicates, or 0 if that number is unknown.
         first_item: u64,
         revision: Revision,
         /// Indices of the items that were skipped because their message id was already used.
@@ -116,8 +116,8 @@ pub struct DeliveredItem {
     pub priority: u8,
     pub group: Option<Bytes>,
     pub dead: Option<DeadLetter>,
-    /// Time during which the consumer receives no other item unless it settles this one. 0 unless the item is suspected
-    /// of crashing a consumer.
+    /// Time during which the consumer receives no other item, unless it acks or nacks this one first. The time is 0
+    /// unless the item is suspected of crashing a consumer.
     pub isolation_ms: u64,
 }
 
@@ -180,7 +180,8 @@ pub enum Refusal {
     RequestIdReused,
 }
 
-/// Action for the leader to take after the entry is written. Followers ignore effects.
+/// Action for the host to take after the entry is written. Most effects concern only the leader. Followers use effects
+/// only to track which documents were changed or deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Items of this queue became ready.
@@ -193,11 +194,11 @@ pub enum Effect {
     QueueDeleted { room: RoomUid, queue: QueueName },
     /// A change visible to participants. The changes of one entry are ordered by revision.
     Changed(Change),
-    /// The document's stored updates and base are to be removed from this replica.
+    /// The document was deleted, so this replica must remove the document's stored updates and compacted state.
     DocumentDropped { room: RoomUid, document: DocumentNumber },
     /// Local data that only the deleted version needed is to be removed from this replica.
     VersionDeleted { room: RoomUid, document: DocumentNumber },
-    /// A newer attachment took the session over: older streams end.
+    /// A new stream took over the session, so the session's older streams must end.
     SessionAttached { room: RoomUid, session: SessionId, attachment: AttachmentNumber },
     /// The room was deleted, so its session streams must end.
     RoomDeleted { room: RoomUid },

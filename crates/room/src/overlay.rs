@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use crate::{Pairs, TableError, TableReads, Tables, Writes};
 
-/// `None` is a deletion.
+/// A buffered write: the new value, or `None` for a deletion.
 type Written = Option<Bytes>;
 
 pub(crate) struct Overlay<'a> {

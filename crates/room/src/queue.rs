@@ -75,14 +75,14 @@ pub(crate) use pack::{OpenPack, Pack};
 pub(crate) use packed::Packed;
 pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 
-/// Maximum number of deleted queues that a room still tracks, each for ten minutes or longer. Each keeps its header,
-/// and each deletion is reported to a reconnecting watcher.
+/// Maximum number of deleted queues that a room still tracks. A deleted queue is tracked for ten minutes or longer: its
+/// header record stays stored, and a watcher that reconnects is told of the deletion.
 pub(crate) const MAX_DELETED_QUEUES: u32 = 30_000;
-/// Maximum number of queues created in a room's lifetime, because queue numbers are never reused. Dead-letter queues
-/// are exempt.
+/// Maximum number of queues created in a room's lifetime. The limit is needed because queue numbers are 32-bit and
+/// never reused. Dead-letter queues are exempt.
 const MAX_QUEUES_EVER: u32 = u32::MAX / 2;
 
-/// The value of a queue's directory entry.
+/// Stored as the value of the key that maps a queue's name to its number.
 impl Record for QueueNumber {
     const NAME: &'static str = "queue directory";
 
@@ -104,7 +104,7 @@ pub(crate) struct Queue {
     pub is_new: bool,
     /// True if an item became receivable, so waiting consumers must be woken.
     wakes: bool,
-    /// Pack of newly added items that is not stored yet.
+    /// Newly added items that will be stored together in one record (a pack), but are not written yet.
     open: Option<OpenPack>,
 }
 
@@ -221,7 +221,7 @@ impl Queue {
         }
     }
 
-    /// Removes the due entry of a timer that fired. The timer's handler sets it again if needed.
+    /// Removes a timer that has fired. The code that handles the timer sets it again if needed.
     pub fn fired(&mut self, state: &mut State<'_>, timer: QueueTimer, deadline: Timestamp) -> Result<(), TableError> {
         if self.header.timer(timer).take() != Some(deadline) {
             return Err(damaged("due index", "a queue is due at another time"));

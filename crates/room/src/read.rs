@@ -37,8 +37,9 @@ pub fn backlog(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Bac
     Ok(ShardHeader::load(reads, &Keys::new(group))?.backlog)
 }
 
-/// Loads a record that a directory entry points to. The record may be missing only during a purge of the room, which
-/// deletes headers before directory entries.
+/// Loads a record that another key refers to, such as the header of a queue or document that was found by name. The
+/// record may be missing only while the room's data is being purged, because the purge deletes it before the key that
+/// refers to it.
 fn named<T: Record>(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -27,10 +27,11 @@ struct StoredRequest {
 struct StoredTarget {
     kind: u8,
     slot: u64,
-    /// 0 for a room that is being created.
+    /// Number of the room, or 0 for a room that is being created.
     room: u64,
-    /// Name of the queue, the document or the room being created. Empty if the target is an existing room. Items are
-    /// numbered per queue, so without the name a result from one queue could be mistaken for a result from another.
+    /// Name of the queue, the document or the room being created. Empty if the target is an existing room. The name is
+    /// stored because item numbers repeat across queues, so a result from one queue could be mistaken for a result from
+    /// another.
     name: Bytes,
 }
 

@@ -69,8 +69,8 @@ impl Record for RoomHeader {
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
-        // These trailing fields are omitted if all queues ever created still exist and count. Older records lack them
-        // too.
+        // These trailing fields are omitted if every queue ever created still exists and counts towards the queue
+        // limit. Records written by older versions lack them too.
         if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) {
             writer.varint(self.live_queues.into());
             writer.varint(self.last_item);
@@ -147,7 +147,7 @@ fn read_labels(reader: &mut Reader) -> Result<Labels, TableError> {
     (0..count).map(|_| Ok((reader.text()?, reader.text()?))).collect()
 }
 
-/// The value of a directory entry.
+/// Stored as the value of the key that maps a room's name to its number.
 impl Record for RoomNumber {
     const NAME: &'static str = "room directory";
 

@@ -31,17 +31,20 @@ use crate::{SessionFrame, TableError, Tables};
 
 pub(crate) use kept::{OpenOutcomes, OutcomeRange};
 
-/// Number of stored outcomes above which the oldest are dropped as if acknowledged. The host admits half as many
-/// unacknowledged frames. The other half is slack for outcomes that share a key with the oldest.
+/// Number of stored outcomes above which the oldest are dropped as if acknowledged. This is twice the number of
+/// unacknowledged frames that the host allows. The margin is needed because all outcomes of one log entry share a key
+/// and are dropped together.
 const MAX_STORED_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
     pub owner: ParticipantName,
-    /// Current attachment number. Frames from lower attachment numbers are refused.
+    /// Number of the session's current stream, which increases with each resume. Frames from streams with lower numbers
+    /// are refused.
     pub attachment: AttachmentNumber,
-    /// Highest attachment number that sent a durable frame. An attach may present this number or a higher one: if a
-    /// newer attachment has sent nothing, its Welcome may have been lost, so the client may not have its token.
+    /// Number of the newest stream that sent a durable frame. A client may resume with the token of this stream or of
+    /// any later one. Older tokens stay valid until a newer stream sends a frame, because the Welcome reply with the
+    /// newer token may have been lost.
     pub used: AttachmentNumber,
     /// The highest sequence of a durable frame.
     pub last: Sequence,
@@ -49,7 +52,8 @@ pub(crate) struct SessionRecord {
     pub acknowledged: Sequence,
     /// Time of the last durable frame or attach.
     pub active: Timestamp,
-    /// Deadline of the session's due entry. New frames do not move the entry. If it fires too early, it is rescheduled.
+    /// Deadline of the session's expiry timer. New frames do not move the timer. If it fires before the session has
+    /// expired, it is set again.
     pub due: Timestamp,
     /// Sequence ranges of the stored outcomes, one per key, oldest first.
     pub kept: Vec<OutcomeRange>,
@@ -78,7 +82,8 @@ impl SessionRecord {
         self.used = self.used.max(attachment);
         self.last = sequence;
         self.active = state.clock();
-        // A client cannot have received the reply to the frame that it is sending.
+        // Cap the acknowledgement below this frame's sequence number: the client cannot have received the reply to the
+        // frame that it is sending.
         self.acknowledge(state, room, session, acknowledged.min(Sequence(sequence.0 - 1)));
         self.bound(state, room, session);
     }
@@ -90,7 +95,8 @@ impl SessionRecord {
         self.drop_oldest(state, room, session, held);
     }
 
-    /// Keeps the record bounded even if the client never acknowledges.
+    /// Drops the oldest stored outcomes above the limit, so the record stays bounded even if the client never
+    /// acknowledges.
     fn bound(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId) {
         while self.kept.iter().map(|range| u64::from(range.count)).sum::<u64>() > MAX_STORED_OUTCOMES {
             self.acknowledged = self.acknowledged.max(self.kept[0].last);

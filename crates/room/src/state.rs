@@ -53,7 +53,8 @@ pub(crate) struct State<'a> {
 }
 
 impl<'a> State<'a> {
-    /// Creates the state from the cached records in `warm`, falling back to storage.
+    /// Creates the state for a batch. Records are read from `warm`, the cache of the previous batch, or else from
+    /// storage.
     pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
         let keys = Keys::new(group);
         let shard = match warm.shard {
@@ -147,7 +148,8 @@ impl<'a> State<'a> {
     fn flush(&mut self) {
         let State { keys, overlay, records, .. } = self;
         for ((room, session), open) in std::mem::take(&mut self.open_outcomes) {
-            // The record was cached when the outcome was stored. It is missing only if the room was purged.
+            // The session record was cached when its outcome was added. It is missing only if the room was purged since
+            // then.
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
@@ -239,7 +241,7 @@ impl<'a> State<'a> {
         pairs.take(limit).map(|pair| self.keys.parse_due(&pair?.0)).collect()
     }
 
-    /// Records that the due index has no deadline before `due_from`.
+    /// Records that no timer has a deadline before `due_from`.
     pub fn set_due_from(&mut self, due_from: Timestamp) {
         self.shard.due_from = due_from;
     }

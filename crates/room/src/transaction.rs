@@ -30,7 +30,7 @@ pub(crate) enum Target<'a> {
     Child(RoomUid, &'a [u8]),
 }
 
-/// The reason why an operation ended early. Both kinds convert with `?`.
+/// The reason why an operation ended early. `?` converts both a refusal and a storage error into this type.
 #[derive(Debug)]
 pub(crate) enum ApplyError {
     /// The command is refused, and the refusal becomes its outcome.

@@ -1,8 +1,9 @@
 //! Deletes a document. The path is free immediately, and a new document at that path gets a new number.
 //!
-//! A document may have versions, and a clock for every client that ever wrote to it. `Advance` deletes those
-//! incrementally. A separate record holds the deadline of the next step's due entry, so that a purge of the room can
-//! find that entry. Each replica removes its local document data independently ([`crate::local::sweep`]).
+//! A document may have versions, and a Yjs clock for every client that ever wrote to it. A timer deletes those in
+//! steps, one for each `Advance`. The timer's deadline is stored in a separate record, so that the timer can be found
+//! and cancelled if the whole room is deleted. Each replica removes its local document data independently
+//! ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentNumber, DocumentPath, RoomUid, Timestamp};
 
@@ -15,14 +16,14 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, TableError, TableReads, Tables};
 
-/// Maximum number of one document's clocks and versions that one `Advance` deletes. This leaves a quarter of the usual
-/// `Advance` limit for other work.
+/// Maximum number of one document's clocks and versions that one `Advance` command deletes. This is three quarters of
+/// the records that such a command usually may change, which leaves a quarter for other timers.
 const STEP_KEYS: usize = 384;
 
 /// Marker for a deleted document whose clocks and versions are not all removed yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DroppedDocument {
-    /// Deadline of the due entry for the next cleanup step.
+    /// Deadline of the timer that runs the next cleanup step.
     pub due: Timestamp,
 }
 

@@ -2,14 +2,16 @@
 //!
 //! An editor that was offline reconnects to the same path and uploads its whole copy. If the document was deleted or
 //! renamed meanwhile, the upload would recreate the document or merge old text into another document. A Yjs client id
-//! is random and never used in two documents, so a copy that contains a client id of a former document is a copy of
-//! that document. Small ids are the exception ([`FIRST_IDENTIFYING_CLIENT`]).
+//! is random and never used in two documents. So if an editor's copy contains a client id of a deleted or renamed
+//! document, it is a copy of that document. Small ids are ignored, because several documents may share them
+//! ([`FIRST_IDENTIFYING_CLIENT`]).
 //!
-//! The records are keyed by project and room name, because a room that is recreated under the same name has a new id.
+//! The records are keyed by project and room name instead of by room id, so they still apply after the room is deleted
+//! and recreated under the same name with a new id.
 //!
-//! Former documents are numbered per room name. Each has two records: the client ids, keyed by path, and a
-//! [`Departure`], keyed by number so that the oldest is found without a search. [`Departures`] holds the totals and
-//! owns the due entry.
+//! Deleted and renamed documents are numbered per room name. Each has two records: the client ids, keyed by path, and a
+//! [`Departure`], keyed by number so that the oldest is found without a search. [`Departures`] holds the totals, and
+//! the deadline of the timer that deletes expired records.
 
 use conclave_types::limits::{FORMER_DOCUMENT_MS, MAX_DOCUMENTS_PER_ROOM};
 use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
@@ -25,15 +27,17 @@ use crate::{TableError, TableReads, Tables};
 /// documents with the same update give that update a small fixed id, such as 0 or 1.
 pub(crate) const FIRST_IDENTIFYING_CLIENT: YjsClient = YjsClient(1_000);
 
-/// Maximum number of client ids stored for a former document. A copy contains all clients that had written when the
-/// copy was made, so detection only misses early copies of a document with more clients than this.
+/// Maximum number of Yjs client ids stored for a deleted or renamed document. One stored id in an editor's copy is
+/// enough to recognise the copy, and a copy contains all clients that had written when it was made. So a copy is only
+/// missed if the document had more clients than this limit and the copy was made before any stored client wrote.
 const MAX_CLIENTS: usize = 16_384;
 
-/// Maximum number of former documents stored per path. All of them are checked when a client opens the path with a
-/// local copy.
+/// Maximum number of deleted or renamed documents remembered per path. All of them are checked when a client opens the
+/// path with a local copy.
 const MAX_PER_PATH: usize = 64;
 
-/// Maximum number of former documents stored per room name: enough for a room that was full when it was deleted.
+/// Maximum number of deleted or renamed documents remembered per room name. The limit is enough for all documents of a
+/// room that was full when it was deleted.
 pub(crate) const MAX_PER_ROOM: u64 = MAX_DOCUMENTS_PER_ROOM as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,11 +98,12 @@ impl Record for Departure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Departures {
     pub count: u64,
-    /// Number of the newest departure.
+    /// Sequential number of the document that was deleted or renamed last.
     pub last: u64,
-    /// Lower bound of the departure numbers. Scans begin here to skip the tombstones of deleted records.
+    /// Lower bound for the numbers of the stored [`Departure`] records. Scans begin here to skip the tombstones of
+    /// deleted records.
     pub from: u64,
-    /// Deadline of the due entry.
+    /// Deadline of the timer that deletes the expired records.
     pub due: Timestamp,
 }
 
@@ -115,7 +120,8 @@ impl Record for Departures {
     }
 }
 
-/// Records a document that is being deleted or renamed as a former document of `path`.
+/// Stores the Yjs client ids of a document that is being deleted or renamed away from `path`, so that old copies of the
+/// document can be recognised.
 pub(crate) fn remember(
     state: &mut State<'_>,
     room: RoomUid,
@@ -149,7 +155,8 @@ pub(crate) fn remember_clients(
         return Ok(());
     }
     let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels(room))?;
-    // A purge that began at an older feature level has already removed the labels.
+    // The labels record holds the project and room name. It is missing if the room's data was already being purged at
+    // an older feature level, which deletes that record early.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
     let (names, time) = (Keys::names_of_room(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
@@ -170,7 +177,7 @@ pub(crate) fn remember_clients(
     Ok(())
 }
 
-/// Deletes the oldest former document of a path if the per-path limit is reached.
+/// Forgets the oldest deleted or renamed document of a path if the per-path limit is reached.
 fn forget_oldest_of_path(
     state: &mut State<'_>,
     names: &[u8],
@@ -186,7 +193,7 @@ fn forget_oldest_of_path(
     Ok(())
 }
 
-/// Deletes the oldest former document of a room if the per-room limit is reached.
+/// Forgets the oldest deleted or renamed document of a room if the per-room limit is reached.
 fn forget_oldest_of_room(state: &mut State<'_>, names: &[u8], departures: &mut Departures) -> Result<(), TableError> {
     if departures.count < MAX_PER_ROOM {
         return Ok(());
@@ -208,7 +215,7 @@ fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath,
     }
 }
 
-/// Deletes expired records of former documents, as many as the budget allows.
+/// Deletes expired records of deleted or renamed documents, as many as the budget allows.
 pub(crate) fn forget_old(
     state: &mut State<'_>,
     deadline: Timestamp,

@@ -1,9 +1,10 @@
 //! Appends an update to a document.
 //!
-//! The leader has extracted the Yjs clocks from the update. Apply compares them with the document's clocks, so that a
-//! stale or concurrent leader cannot append an update that leaves a gap. A client's update is appended once, and a
-//! resend is recognised as known. An update that deletes adds no clocks and may be appended again, because merging it
-//! twice changes nothing.
+//! The leader extracts the Yjs clocks from the update before proposing it. Each replica compares them with the
+//! document's clocks when it applies the entry. So even a stale or concurrent leader cannot append an update that
+//! leaves a gap in the clocks. A client's update is appended once, and a resend is recognised as a duplicate. An update
+//! that deletes content is the exception: deletions add no clocks, so a resend is appended again. That is harmless,
+//! because merging an update twice changes nothing.
 
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, DocumentPath, Fit, ParticipantName, RoomUid, UpdateClocks};
@@ -33,7 +34,8 @@ impl Apply for PushUpdate {
     }
 
     fn payload_bytes(&self) -> usize {
-        // A client and a clock have at most eight bytes each.
+        // Count eight bytes per number: (client, from, to) for an added range, and (client, clock) for a required
+        // clock.
         let clocks = self.clocks.added.len() * 24 + self.clocks.required.len() * 16;
         self.path.as_bytes().len() + self.update.len() + clocks
     }

@@ -31,7 +31,8 @@ pub(crate) struct VersionRecord {
     pub automatic: bool,
     /// Size of the leader's copy of the document when the version was created.
     pub bytes: u64,
-    /// Number of updates that the document had at this version. The content is unchanged while this number is.
+    /// Number of updates that the document had at this version. If the document still has this number of updates, its
+    /// content has not changed since this version.
     pub updates: u64,
 }
 

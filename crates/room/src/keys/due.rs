@@ -6,7 +6,7 @@ use super::{CLASS_DUE, Keys, QueueNumber, take};
 use crate::TableError;
 use crate::codec::damaged;
 
-/// Work that a timer in the due index triggers. The numbers of the kinds are stored.
+/// Work to do when a timer fires. The number of each kind is stored on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Due {
     /// One of a queue's timers fires.
@@ -19,9 +19,11 @@ pub(crate) enum Due {
     Trim(RoomUid),
     /// The clocks of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
-    /// A request id has expired. Holds the request's key without the prefix of key class 5.
+    /// A request id has expired. Holds the storage key of the request, without the prefix that all request keys share
+    /// (key class 5).
     Request(Vec<u8>),
-    /// Records of former documents may have expired. Holds the encoded project and room name, as in key class 8.
+    /// Records of deleted or renamed documents may have expired. Holds the project and room name, encoded as in the
+    /// keys of those records (key class 8).
     Former(Vec<u8>),
 }
 
@@ -55,7 +57,7 @@ impl QueueTimer {
     }
 }
 
-/// Placeholder room id in due keys whose target is identified by name.
+/// Placeholder room id in the keys of timers that identify their target by name instead of by room id.
 const NO_ROOM: RoomUid = RoomUid { slot: Slot(0), number: RoomNumber(0) };
 
 const DUE_LEASES: u8 = 1;
@@ -95,7 +97,7 @@ impl Keys {
         key
     }
 
-    /// Returns the first key of the due index at the given deadline.
+    /// Returns the lowest possible key of a timer with the given deadline.
     pub fn due_from(&self, deadline: Timestamp) -> Vec<u8> {
         let mut key = self.class(CLASS_DUE, 40);
         key.extend_from_slice(&deadline.0.to_be_bytes());

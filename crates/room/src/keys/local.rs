@@ -8,7 +8,7 @@ use super::{CLASS_LOCAL, Keys, key_after, take};
 use crate::TableError;
 use crate::codec::damaged;
 
-/// Record type of a replica-local document key. The numbers are stored.
+/// Record type of a replica-local document key. The numeric values are stored on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 enum LocalKind {
@@ -49,7 +49,7 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of a document's base chunks, starting at `index`.
+    /// Returns the key range of the chunks that store the compacted document, starting at chunk `index`.
     pub fn base_chunks_from(&self, room: RoomUid, document: DocumentNumber, index: u32) -> Range<Vec<u8>> {
         self.base_chunk(room, document, index)..self.local(room, document, LocalKind::Update as u8)
     }

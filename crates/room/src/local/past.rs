@@ -23,7 +23,8 @@ use crate::keys::Keys;
 use crate::read::document_base;
 use crate::{TableError, TableReads, Writes};
 
-/// Version archive: an old base and the updates after that base.
+/// Data from which older document versions are read: an earlier compacted state of the document (`base`), and the
+/// updates that followed it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct VersionArchive {
     pub base: Option<Bytes>,
@@ -58,7 +59,8 @@ impl Record for VersionArchive {
     }
 }
 
-/// Returns the writes that archive the data for versions between the current base and a new base at `upto`.
+/// Returns the writes that archive the data needed by document versions between the previous compaction and a new
+/// compaction up to revision `upto`.
 pub(super) fn keep(
     reads: &dyn TableReads,
     keys: &Keys,
@@ -89,7 +91,7 @@ pub(super) fn keep(
         .collect())
 }
 
-/// Reads the archive that contains a version older than the current base.
+/// Reads the archived data for a document version that is older than the last document compaction.
 pub(crate) fn past(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

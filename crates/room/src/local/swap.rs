@@ -1,4 +1,4 @@
-//! Replaces the base of a document after document compaction.
+//! Stores the result of a document compaction: one merged update (the base), which replaces the previous one.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,15 @@ use crate::keys::Keys;
 use crate::state::load;
 use crate::{TableError, TableReads, Writes};
 
-/// Returns the writes that install `base`, which merges all updates up to `upto`, as the document's base. Updates
-/// merged into the old base are deleted. Updates merged into the new base are kept until the next compaction. Data that
-/// versions need is kept as long as those versions exist.
+/// Returns the writes that store `base` as the document's new compacted state. `base` is the merge of all updates up to
+/// `upto`. Updates merged by the previous compaction are deleted. Updates merged by this compaction are kept until the
+/// next one. Data that document versions need is kept as long as those versions exist.
 ///
-/// `expected` is the local header from which the base was computed. Returns `None` if the document was deleted, another
-/// base was installed first, or `upto` is not between the old base and the document's revision.
+/// `expected` is this replica's compaction state at the time when `base` was computed. Returns `None` in these cases:
+///
+/// - The document was deleted.
+/// - Another compaction finished first.
+/// - `upto` is not between the revision of the previous compaction and the document's revision.
 pub fn swap_base(
     reads: &dyn TableReads,
     group: GroupId,

@@ -1,7 +1,8 @@
 //! Deletes the messages that exceed the room's retention limits, oldest first, in bounded steps.
 //!
-//! An unfinished step reschedules itself after all work that is already due. Trimming creates no revision, because
-//! watchers see no change: a reader learns from `trimmed_to` which messages are no longer available.
+//! If messages remain after a step, the next step is scheduled behind all timers that are already due. Trimming creates
+//! no revision, because watchers are not notified of it. A reader learns from `trimmed_to` which messages are no longer
+//! available.
 
 use conclave_types::{RoomUid, Timestamp};
 

@@ -184,8 +184,8 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
     Ok(DeliveryStatus::Known(DeliveryResult::Stale))
 }
 
-/// Returns the lease of an item, if any. Checks the cache first, then packs, then individual in-flight records, because
-/// most leases are recent and on packed items.
+/// Returns the lease of an item, if any. Looks in the likeliest place first: the cache, then the records shared by
+/// several items (packs), then the item's own in-flight record.
 fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
     if let Some(in_flight) = state.decoded_in_flight(room, number, item) {

@@ -25,7 +25,7 @@ pub(crate) fn block_of(item: u64) -> u64 {
 pub(crate) struct AckedBlock {
     /// Time of the last acknowledgement in this block.
     pub time: Timestamp,
-    /// Runs in ascending order. Adjacent runs with the same attempt are merged.
+    /// Ranges of acknowledged items in ascending order. Adjacent ranges with the same attempt number are merged.
     runs: Vec<Run>,
 }
 

@@ -36,7 +36,8 @@ impl Apply for ConfigureQueue {
         if queue.header.settings.dead_letter_queue.as_ref() == Some(name) {
             return Err(Refusal::SameQueue.into());
         }
-        // The new settings may allow deliveries that were blocked, including to consumers at their limit.
+        // The new settings may allow deliveries that the old settings blocked, so wake the waiting consumers. If the
+        // lease limit per consumer was raised, consumers at the old limit are woken too.
         queue.wake();
         if queue.header.settings.consumer_limit() > most_before {
             state.emit(Effect::ConsumersFreed { room, queue: name.clone() });

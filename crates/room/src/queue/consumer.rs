@@ -1,7 +1,8 @@
 //! Tracks the leases of each consumer of a queue.
 //!
-//! A consumer with leases has a record with the number of leases and the ranges of their item numbers. So the cost of a
-//! consumer event depends only on that consumer's leases, not on those of other consumers.
+//! A consumer with leases has a record with the number of leases and the ranges of their item numbers. When the
+//! consumer's stream starts, resumes or disconnects, only those ranges are scanned. So the cost depends on that
+//! consumer's leases, not on those of other consumers.
 //!
 //! At feature level 1 the record has no ranges. After the level is raised, the first access to such a record adds the
 //! ranges to all consumer records of the queue.
@@ -23,11 +24,12 @@ use crate::{Effect, TableError, Tables};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerRecord {
     pub leased: u64,
-    /// Time of the last receive. At feature level 1, no further field is set.
+    /// Time of the last receive. At feature level 1, the fields below stay empty.
     pub last_lease: Timestamp,
     /// Deadlines and durations of the consumer's most recently expired leases.
     pub losses: LeaseEnds,
-    /// The [suspect](super::suspects) item that one of the consumer's receive calls holds.
+    /// The item that one of the consumer's unary receive calls holds, if that item is [suspected](super::suspects) of
+    /// crashing a consumer.
     pub suspect: Option<u64>,
     /// Ranges that cover the numbers of the leased items. Empty if the leases were taken at feature level 1.
     pub items: ItemRanges,
@@ -44,8 +46,9 @@ impl ConsumerRecord {
         }
     }
 
-    /// True if the consumer may receive a suspect item in addition to its current leases. A stream never may. A receive
-    /// call may unless another call holds a suspect, because the calls can come from different workers that share the
+    /// True if the consumer, which already holds leases, may also receive an item that is suspected of crashing a
+    /// consumer. Always false for a stream. True for a unary receive call unless another call already holds such an
+    /// item. Calls are treated more leniently, because they can come from different workers that share the consumer
     /// name.
     pub fn may_receive_suspect(&self, is_stream: bool) -> bool {
         !is_stream && self.suspect.is_none()
@@ -90,7 +93,8 @@ impl Queue {
         state.overlay.put(state.keys.consumer(self.room, self.number, consumer), record.encode());
     }
 
-    /// Like [`Self::consumer`], but from feature level 2 on first adds the item ranges if the record lacks them.
+    /// Like [`Self::consumer`], but also upgrades an old record. From feature level 2 on, a record without ranges of
+    /// leased item numbers gets them before it is returned.
     fn indexed_consumer(&self, state: &mut State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
         let record = self.consumer(state, consumer)?;
         if state.level < FeatureLevel(2) || record.as_ref().is_none_or(|record| !record.items.is_empty()) {
@@ -124,7 +128,8 @@ impl Queue {
         let Some(record) = self.indexed_consumer(state, consumer)? else { return Ok(Vec::new()) };
         let mut leases = Vec::new();
         for items in record.ranges(&self.header) {
-            // The pack of the first item may begin before it.
+            // Several items can share one record (a pack), keyed by the first of them. That key may be below the start
+            // of this range.
             let first = state.packed(self.room, self.number, items.start)?.map_or(items.start, |packed| packed.first);
             let found = self.leases_among(state, items, first)?.into_iter();
             leases.extend(found.filter(|(_, _, held)| held.consumer() == consumer).map(|(item, _, held)| (item, held)));
@@ -132,8 +137,8 @@ impl Queue {
         Ok(leases)
     }
 
-    /// Records that a consumer leased items. Their leases are stored already. `suspect` is the item that a receive call got
-    /// as a suspect.
+    /// Records that a consumer leased items. The caller has already stored the leases. `suspect` is set if a unary
+    /// receive call got an item that is suspected of crashing a consumer.
     pub fn consumer_took(
         &mut self,
         state: &mut State<'_>,
@@ -167,7 +172,8 @@ impl Queue {
         }
         let (queue, consumer) = (self.header.name.clone(), consumer.to_owned());
         state.emit(Effect::ConsumerFreed { room: self.room, queue, consumer });
-        // Any consumer may have been blocked by the queue's in-flight limit.
+        // A lease has ended, so the queue may be below its in-flight limit again. Wake all consumers, because any of
+        // them may have been blocked by that limit.
         self.wake();
         self.header.remove_leased(count)
     }

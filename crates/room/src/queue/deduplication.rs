@@ -38,10 +38,11 @@ impl Queue {
         Ok(())
     }
 
-    /// Deletes the message ids of the given items, which are grouped by send time, so the ids can be used again.
+    /// Deletes the message ids of the given items, so the ids can be used again. `items` groups the item numbers by
+    /// send time.
     ///
-    /// An id is looked up by its expiry time, so the id is not deleted if the deduplication window changed after the
-    /// send.
+    /// An id is found by its expiry time, computed as the send time plus the current deduplication window. If the
+    /// window was changed after the send, the id is not found and stays stored.
     pub fn forget_sent(
         &mut self,
         state: &mut State<'_>,

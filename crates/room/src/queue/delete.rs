@@ -1,8 +1,9 @@
 //! Deletes an empty queue. The name is free immediately.
 //!
-//! The queue's records of acknowledgements and message ids expire as usual, and the header is removed with the last of
-//! them. Until then, watchers that reconnect to the room are notified of the deletion. Invariants: a queue's number is
-//! never reused, and a delivery id of a deleted queue never matches an item of a later queue.
+//! The queue's records of acknowledgements and message ids expire as usual. The queue's header record is removed when
+//! the last of those records has expired. Until then, watchers that reconnect to the room are notified of the deletion.
+//! Invariants: a queue's number is never reused, and a delivery id of a deleted queue never matches an item of a later
+//! queue.
 
 use conclave_types::limits::ACK_RETENTION_MS;
 use conclave_types::{QueueName, RoomUid};
@@ -55,11 +56,13 @@ impl Apply for DeleteQueue {
     }
 }
 
-/// Makes the automatic dead-letter queue of a deleted queue count towards the room's queue limit. Otherwise a room
-/// could accumulate any number of such queues. Returns true if there was such a queue.
+/// Makes the automatic dead-letter queue of a deleted queue count towards the room's queue limit. Otherwise a client
+/// could leave any number of uncounted dead-letter queues behind by creating and deleting queues. Returns true if there
+/// was such a queue.
 fn count_its_dead_letters(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<bool, TableError> {
     let heir = default_dead_letter_name(name)?;
-    // A name of maximum length that ends in `.dead` is its own default dead-letter name.
+    // The dead-letter name is the queue's name, truncated to fit, plus `.dead`. For a name of maximum length that ends
+    // in `.dead`, that gives the same name again.
     if heir == *name {
         return Ok(false);
     }

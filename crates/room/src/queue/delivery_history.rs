@@ -8,8 +8,9 @@ use crate::codec::{Reader, Record, Writer};
 
 /// Maximum number of failed deliveries stored per item. The newest are kept.
 pub(crate) const MAX_FAILURES: usize = 8;
-/// Time for which a suspect item is delivered in isolation. Each shared loss doubles the time, because some items crash
-/// their consumer only after a while.
+/// Initial time for which an item that may have crashed its consumer is delivered only on its own. The time doubles
+/// with each crash in which the item was one of several deliveries, because some items crash their consumer only after
+/// a while.
 const ISOLATION_MS: u64 = 10_000;
 
 /// Reason why an item was dead-lettered.
@@ -73,10 +74,11 @@ pub enum FailureKind {
     /// The consumer nacked the delivery.
     Nacked,
     Rejected,
-    /// The consumer crashed, and this item is the cause: the consumer held nothing else, or received it as a suspect.
+    /// The consumer crashed, and this item is taken to be the cause. Either the consumer held no other item, or this
+    /// item was already suspected of an earlier crash.
     ConsumerLost,
-    /// The consumer disconnected or crashed while it held several deliveries. Does not count as an attempt, because any
-    /// of the items may have caused it.
+    /// The consumer disconnected or crashed while it held several deliveries. Does not count as an attempt, because it
+    /// is unknown which of the items caused the crash.
     SharedLoss,
 }
 
@@ -125,12 +127,14 @@ impl Failure {
 pub(crate) struct DeliveryHistory {
     /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer uses to settle it.
     pub attempts: u32,
-    /// Number of deliveries that do not count as attempts: released ones and shared losses.
+    /// Number of deliveries that do not count as attempts: the consumer returned the item unprocessed, or crashed while
+    /// it held several items.
     pub released: u32,
     pub failures: Vec<Failure>,
 }
 
-/// Marker written in place of a failure's attempt number, which is never 0. The `released` count follows the marker.
+/// Tag that precedes the `released` count in the encoding. Each encoded failure starts with an attempt number, which is
+/// never 0, so the tag cannot be mistaken for a failure.
 const RELEASED: u32 = 0;
 
 impl DeliveryHistory {
@@ -139,19 +143,19 @@ impl DeliveryHistory {
         self.attempts.saturating_sub(self.released)
     }
 
-    /// Returns whether the last delivery ended with the loss of its consumer, which the item may have caused.
+    /// True if the consumer crashed or disconnected during the last delivery, which the item may have caused.
     pub fn is_suspect(&self) -> bool {
         let last = self.failures.last().map(|failure| failure.kind);
         matches!(last, Some(FailureKind::ConsumerLost | FailureKind::SharedLoss))
     }
 
-    /// Number of shared losses among the remembered failures.
+    /// Returns the number of stored failures in which the consumer crashed while it held several deliveries.
     pub fn shared_losses(&self) -> usize {
         self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss).count()
     }
 
-    /// Returns how long a suspect item waits for an idle consumer, and how long that consumer then receives nothing
-    /// else.
+    /// Returns the isolation time of an item that may have crashed its consumer. The item waits this long for an idle
+    /// consumer. A consumer that receives the item gets no other item for the same time.
     pub fn isolation_ms(&self) -> u64 {
         ISOLATION_MS << self.shared_losses()
     }

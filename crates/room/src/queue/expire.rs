@@ -51,7 +51,8 @@ impl DueEntries {
     }
 }
 
-/// Returns the due entries of a time index, up to the budget, and the time of the next scan.
+/// Returns the entries of a time-ordered index whose deadlines have passed, as many as the budget allows. Also returns
+/// the time of the next scan.
 pub(crate) fn due_entries(
     state: &State<'_>,
     range: &Range<Vec<u8>>,
@@ -71,7 +72,8 @@ pub(crate) fn due_entries(
     Ok(over)
 }
 
-/// Returns the time from which to scan an index when its timer fires. The timer may be set up to `SPACING_MS` late.
+/// Returns the time from which to scan a time-ordered index when its timer fires. The scan starts `SPACING_MS` before
+/// the timer's deadline, because the timer may be set that much later than the earliest entry.
 pub(crate) fn scan_start(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
@@ -118,7 +120,7 @@ pub(crate) fn fire(
 struct Leases {
     /// Expired leases, up to the budget.
     over: Vec<LostLease>,
-    /// The lowest item that stays in flight.
+    /// The lowest item number that is still leased after this scan.
     first_left: Option<u64>,
     /// Time of the next scan for expired leases.
     next_end: Option<Timestamp>,
@@ -153,7 +155,7 @@ impl Queue {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
         let mut all = self.all_leases(state)?;
-        // At feature level 1, leases end in the order of their items.
+        // At feature level 1, expired leases are handled in item order, and no two are attributed to the same crash.
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
@@ -182,8 +184,8 @@ impl Queue {
         self.leases_among(state, items, first_pack)
     }
 
-    /// Like [`Self::all_leases`], for a range of items. No item of the range may be in a pack that begins before
-    /// `first_pack`.
+    /// Like [`Self::all_leases`], for a range of items. Items can share a record (a pack), keyed by the first of them.
+    /// The scan of packs starts at `first_pack`, so every pack with an item of the range must begin there or later.
     pub fn leases_among(
         &self,
         state: &State<'_>,
@@ -258,7 +260,8 @@ impl Queue {
             let item = self.item(state, number)?;
             budget.spend_item(item.item.len());
             match self.leave(state, number, &item)? {
-                // The item is leased. Its expiry is checked again if the delivery fails.
+                // The item is leased, so delete only its expiry key. The expiry time is checked again if the delivery
+                // fails.
                 Left::InFlight => state.overlay.delete(key.into()),
                 Left::Waiting(_) => {
                     self.remove(state, number, &item)?;

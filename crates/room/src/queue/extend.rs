@@ -42,7 +42,7 @@ impl Apply for ExtendLeases {
         }
         let lease_ms = if lease_ms == 0 { queue.header.settings.lease_ms } else { lease_ms };
         let deadline = state.clock().plus_ms(lease_ms);
-        // A lease may also be made shorter.
+        // The new deadline may be earlier than the old one, so the lease timer may have to fire sooner.
         queue.watch(state, QueueTimer::Leases, deadline.plus_ms(1));
         let lease_ms = stored_lease_ms(state.level, lease_ms);
         for (item, held) in current {

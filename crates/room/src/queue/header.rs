@@ -8,7 +8,7 @@ use crate::TableError;
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::QueueTimer;
 
-/// Priorities of items: 0 (the default) to 9 (first).
+/// Number of item priorities. They range from 0 (the default) to 9 (delivered first).
 pub const PRIORITIES: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,12 +26,14 @@ pub(crate) struct QueueHeader {
     pub bytes: u64,
     /// Ready items that have their own key in the ready index, by priority.
     pub levels: [Level; PRIORITIES],
-    /// Never-delivered items in packs. `from` is a lower bound for the first item number of those packs.
+    /// Never-delivered items that are stored several to a record (a pack). No such pack begins below item number
+    /// `from`.
     pub fresh: Level,
     pub leased: u64,
     /// Number of items whose delay has not ended.
     pub delayed: u64,
-    /// Delayed items that a consumer without deliveries may receive earlier, in delivery order.
+    /// Items that may have crashed their consumer, in delivery order. They count as delayed, but an idle consumer may
+    /// receive one before its delay ends.
     pub suspects: Vec<Suspect>,
     /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,
@@ -39,14 +41,14 @@ pub(crate) struct QueueHeader {
     /// tombstones of deleted records.
     pub leased_from: u64,
     pub acked_from: u64,
-    /// Deadline of the queue's due entry for each kind of timer.
+    /// Deadline of each of the queue's timers, or `None` if that timer is not set.
     pub timers: [Option<Timestamp>; QueueTimer::ALL.len()],
     pub totals: QueueTotals,
     pub meter: Meter,
     pub standing: QueueStatus,
 }
 
-/// Status of a queue within its room. The numbers are stored.
+/// Status of a queue within its room. The numeric values are stored on disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum QueueStatus {
     /// The queue counts towards the room's queue limit.

@@ -24,7 +24,8 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// True if the item has a priority, an expiry time or a group, so removing the item requires reading its record.
+    /// True if the item has a priority, an expiry time or a group. Each of those affects the item's index keys, so
+    /// removing such an item requires reading its record first.
     pub fn has_options(&self) -> bool {
         self.priority != 0 || self.expires.is_some() || self.group.is_some()
     }
@@ -115,13 +116,13 @@ impl InFlight {
     }
 }
 
-/// Mark on a lease that determines the kind of failure recorded if the lease ends without an ack. The numbers are
-/// stored. Feature level 1 only uses 0.
+/// Records on a lease whether the consumer's client has disconnected. This determines the kind of failure if the lease
+/// ends without an ack. The numeric values are stored on disk. Feature level 1 only uses 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum LossMark {
     #[default]
     Unmarked = 0,
-    /// The client disconnected. If the client crashed, this delivery's item is the cause.
+    /// The client disconnected. If it turns out to have crashed, this delivery's item is taken to be the cause.
     Lost = 1,
     /// The client disconnected while its consumer held several deliveries.
     SharedLoss = 2,
@@ -131,7 +132,8 @@ const RECEIVER_UNNAMED: u8 = 1;
 const RECEIVER_SESSION: u8 = 2;
 const RECEIVER_REQUEST: u8 = 3;
 const RECEIVER_CONSUMER: u8 = 4;
-/// Mask of the receiver kind. The same byte has the loss mark and a flag.
+/// Mask of the bits that hold the kind of receiver. The other bits of the byte hold the [`LossMark`] and the
+/// `HAS_LEASE_MS` flag.
 const RECEIVER_KIND: u8 = 0x0f;
 const LOSS_MARK: u8 = 0x70;
 const LOSS_MARK_SHIFT: u32 = 4;
@@ -162,7 +164,8 @@ impl Record for InFlight {
     }
 }
 
-/// Writes the receiver, the loss mark and the duration of a lease.
+/// Writes three fields of a lease: the receive call that took it, whether its client has disconnected, and its
+/// duration.
 pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms: u64, writer: &mut Writer) {
     let kind = match receiver {
         Receiver::Unnamed => RECEIVER_UNNAMED,

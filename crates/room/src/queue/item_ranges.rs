@@ -8,7 +8,8 @@ use std::ops::Range;
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 
-/// Maximum number of ranges. The list is written with each lease and each acknowledgement of a consumer.
+/// Maximum number of ranges. The list must stay short, because it is rewritten whenever its consumer leases or
+/// acknowledges an item.
 const MAX_RANGES: usize = 16;
 
 /// Ascending ranges of item numbers, with a gap between any two.

@@ -1,14 +1,16 @@
 //! Leases ready items to a receiver, by priority and oldest first.
 //!
 //! A retried receive gets the deliveries that it still holds, with the same attempt numbers, so a lost reply causes no
-//! second delivery. A receive is identified by its session and sequence number, or by its request id. A receive with a
-//! request id is always looked up in the in-flight records, because its outcome contains bodies and is not stored.
-//! Invariant: an item has at most one lease, and each new lease has a higher attempt number.
+//! second delivery. A receive is identified by its session and sequence number, or by its request id. The outcome of a
+//! receive contains item bodies, so it is not stored for retries. Instead, every receive with a request id first
+//! searches the stored leases for that id. Invariant: an item has at most one lease, and each new lease has a higher
+//! attempt number.
 //!
 //! A receive with `take` (at most once) creates no lease and deletes the delivered items.
 //!
-//! A stream whose consumer holds no delivery gets the next [suspect](super::suspects), without any other item. The same
-//! applies to a receive call, unless another receive call of the consumer holds a suspect.
+//! An item that is [suspected](super::suspects) of crashing a consumer is delivered without any other item. A stream
+//! gets such an item only if its consumer holds no delivery. A unary receive call gets one unless another call of the
+//! same consumer already holds one.
 
 use std::sync::Arc;
 
@@ -29,8 +31,8 @@ use crate::{DeliveredItem, Outcome, Receiver, TableError, TableReads};
 /// Limit on the item bytes in one lease, except that a single item always fits. With headers and failure histories, the
 /// response stays below the default 4 MiB limit of gRPC clients. All replicas must use the same value.
 const MAX_LEASE_BYTES: usize = 704 << 10;
-/// Limit on the item bytes in one lease for a unary call, from feature level 2 on. With the lower limit, a consumer
-/// that receives large items call by call would be slower than the sender.
+/// Limit on the item bytes that one unary receive call leases, from feature level 2 on. It is higher than
+/// `MAX_LEASE_BYTES`, with which a consumer that receives large items call by call could not keep up with the sender.
 const MAX_CALL_BYTES: usize = 2 << 20;
 /// Maximum number of expired items that one lease command deletes. The expiry timer deletes the rest.
 const MAX_EXPIRED: usize = 256;
@@ -104,7 +106,8 @@ impl LeaseItems {
         Ok(most as usize)
     }
 
-    /// Returns the number of suspects, or 0 if the consumer may receive none.
+    /// Returns the number of items that are suspected of crashing a consumer, or 0 if this consumer may not receive
+    /// such an item now.
     fn available_suspects(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
@@ -219,7 +222,7 @@ impl LeaseItems {
         Ok(Outcome::Leased { deliveries, revision })
     }
 
-    /// Builds the in-flight record for an item that is not in a pack.
+    /// Builds the in-flight record for an item that is stored in its own record.
     fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlight {
         InFlight {
             deadline: lease.deadline,
@@ -244,13 +247,13 @@ struct LeaseLimits {
 /// An item that was selected for delivery and removed from the waiting items.
 struct Chosen {
     ready_item: ReadyItem,
-    /// `None` for a packed item if no client waits for the outcome on this replica, because another replica delivers
-    /// the item.
+    /// The item's content. Not read (`None`) if the item shares a record with others (a pack) and no client waits for
+    /// the outcome on this replica. Another replica then sends the item to the consumer.
     item: Option<Item>,
 }
 
 /// Selects the next ready items for delivery, up to the item and byte limits, and deletes expired items on the way.
-/// Packed items are put under `lease`, or deleted if `lease` is `None`.
+/// Selected items that share a record (a pack) are also put under `lease` here, or deleted if `lease` is `None`.
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
@@ -274,7 +277,8 @@ fn choose(
                 state.endings.expiries += 1;
                 expired += 1;
                 if over.group.is_some() {
-                    // The group's next item is now ready and may sort before the remaining items of this scan.
+                    // Deleting the expired item made the next item of its group ready. That item may sort before the
+                    // rest of this scan, so start a new scan.
                     break;
                 }
                 continue;
@@ -293,7 +297,8 @@ fn choose(
             chosen.push(Chosen { ready_item, item });
         }
         queue.take_packed(state, chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack), lease)?;
-        // Scan again only if expired items were deleted: later items, or a group's next item, can replace them.
+        // Scan again only if this scan deleted expired items. Only then can more items be delivered: those further back
+        // in the queue, or the next item of an expired item's group.
         if expired == 0 {
             break;
         }

@@ -2,12 +2,13 @@
 //!
 //! A worker that crashes loses all of its deliveries, and any of their items may have caused the crash. The leases then
 //! expire at different times, because each was taken or extended at a different moment before the crash. A delivery
-//! rarely uses more than half of its lease. So two leases of one consumer were probably lost together if their
-//! deadlines are at most half of the shorter lease apart. This is called a shared loss and does not count as an
-//! attempt. A lease that expires alone counts as a failed attempt.
+//! rarely uses more than half of its lease, so each lease was probably taken or extended less than half its duration
+//! before the crash. Two leases of one consumer are therefore attributed to the same crash if their deadlines are at
+//! most half of the shorter lease apart. This is called a shared loss and does not count as an attempt. A lease that
+//! expires alone counts as a failed attempt.
 //!
-//! Workers that share a consumer name may use lease durations from seconds to hours. So each lease stores its own
-//! duration.
+//! Each lease stores its own duration, because workers that share a consumer name may use durations from seconds to
+//! hours.
 //!
 //! Leases of streams carry a [`LossMark`] if the host reported that the client disconnected.
 
@@ -21,7 +22,8 @@ use crate::TableError;
 use crate::codec::{Reader, Writer};
 use crate::state::State;
 
-/// Maximum length of [`LeaseEnds`], which are written with each lease and each acknowledgement of a consumer.
+/// Maximum length of a [`LeaseEnds`] list. The list must stay short, because it is rewritten whenever its consumer
+/// leases or acknowledges an item.
 const MAX_LEASE_ENDS: usize = 8;
 
 /// A lease that expired.
@@ -37,7 +39,7 @@ pub(crate) struct LostLease {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeaseEnd {
     pub deadline: Timestamp,
-    /// 0 if the lease was taken at feature level 1.
+    /// Duration of the lease, or 0 if it was taken at feature level 1, which stores no durations.
     pub lease_ms: u64,
 }
 
@@ -58,8 +60,8 @@ impl LeaseEnd {
     }
 }
 
-/// Deadlines and durations of a consumer's leases, for comparison with the next lease. The durations are strictly
-/// decreasing.
+/// Deadlines and durations of a consumer's leases, kept to decide whether a further lease expired because of the same
+/// crash. The durations in the list are strictly decreasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeaseEnds(Vec<LeaseEnd>);
 
@@ -68,11 +70,12 @@ impl LeaseEnds {
         self.0.is_empty()
     }
 
-    /// Adds the end of a lease. Returns whether it is close to another one. The ends must be added in the order of their
-    /// deadlines, ascending or descending.
+    /// Adds a lease. Returns true if its deadline is so close to that of a lease added earlier that both were probably
+    /// lost in one crash. Leases must be added in the order of their deadlines, ascending or descending.
     pub fn add(&mut self, end: LeaseEnd) -> bool {
         let is_close = self.0.iter().any(|other| other.is_close_to(&end));
-        // All deadlines added later are closer to `end` than to the stored ones, so only longer leases still matter.
+        // Deadlines are added in order, so every future deadline is nearer to `end` than to the stored ones. A stored
+        // lease can therefore only match where `end` does not if its duration, and so its tolerance, is longer.
         self.0.retain(|other| other.lease_ms > end.lease_ms && other.distance_ms(&end) <= other.lease_ms / 2);
         self.0.truncate(MAX_LEASE_ENDS - 1);
         self.0.push(end);
@@ -93,7 +96,8 @@ impl LeaseEnds {
     }
 }
 
-/// Returns for each lease whether it ends close to a later one of its consumer. The leases must be sorted by deadline.
+/// Returns for each lease whether it was probably lost in the same crash as a lease of the same consumer with a later
+/// deadline. The leases must be sorted by deadline.
 pub(crate) fn are_close_to_later(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
     let mut later: BTreeMap<&str, LeaseEnds> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());

@@ -1,8 +1,9 @@
 //! Moves ready items to another queue, or dead letters back to their original queues. The bodies move in the same
 //! commit.
 //!
-//! A named destination treats the move like a send: a closed or full queue refuses all items. In a redrive without a
-//! destination, a dead letter stays if its original queue is closed or full, and no item is dropped to make space.
+//! If the command names a destination, the move is treated like a send: a closed or full queue refuses all items.
+//! Without a destination, each dead letter returns to its original queue (a redrive). A dead letter stays where it is
+//! if that queue is closed or full, and no item is dropped to make space.
 
 use conclave_types::{QueueName, Revision, RoomUid};
 
@@ -14,7 +15,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
-/// Maximum number of unmovable items that one redrive skips.
+/// Maximum number of unmovable items that one command skips while it moves dead letters back to their original queues.
 const MAX_SKIPPED_ITEMS: usize = 1_024;
 /// Limit on the item bytes that one command moves.
 const MAX_MOVED_BYTES: usize = 1 << 20;
@@ -160,7 +161,8 @@ impl Queue {
     /// Appends an item from another queue to this queue.
     fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|expiries| state.clock().plus_ms(expiries));
-        // A moved item keeps its expiry time. A redriven dead letter gets a new expiry time.
+        // A moved item keeps its expiry time, capped by this queue's retention. A dead letter gets a new expiry time
+        // from this queue's retention.
         let (group, expires) = match item.dead {
             Some(dead) => (dead.group, kept_to),
             None => (item.group, item.expires.into_iter().chain(kept_to).min()),

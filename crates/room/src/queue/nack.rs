@@ -9,7 +9,8 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
-/// Minimum delay of an item whose consumer crashed. Later items are delivered first, even if the queue has no backoff.
+/// Minimum delay before an item whose consumer crashed is redelivered. The delay lets later items go first, even if the
+/// queue has no backoff.
 const LOST_WAIT_MS: u64 = 1_000;
 
 /// Returns deliveries that failed to their queue.
@@ -80,7 +81,8 @@ impl Queue {
         let InFlight { consumer, has_options, mut history, .. } = in_flight;
         let FailedDelivery { kind, reason, delay_ms } = failed;
         let kind = match kind {
-            // Count an occasional shared loss as an attempt. Otherwise an item that is never isolated would be retried
+            // A crash with several deliveries normally counts as an attempt for none of them. Count it once the item's
+            // history is full of such crashes. Otherwise an item that is never delivered on its own would be retried
             // forever.
             FailureKind::SharedLoss if history.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
             kind => kind,

@@ -21,9 +21,11 @@ use crate::{Receiver, TableError};
 
 /// Maximum number of items in a pack. Equals the limit of one receive and the number of bits in [`IndexSet`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
-/// Attempt number of every leased item in a pack, because a packed item is delivered at most once.
+/// Attempt number of every leased item in a pack. An item leaves its pack when its first delivery fails, so there is
+/// never a second attempt.
 pub(crate) const FIRST_ATTEMPT: u32 = 1;
-/// Size at which a pack accepts no more items, because receiving one item reads all bodies of the pack.
+/// Size at which a pack accepts no more items. The bodies of a pack's items share one record, so receiving one item
+/// reads all of them.
 const MAX_PACK_BYTES: usize = 32 << 10;
 
 /// Set of items of a pack, as a bitmap of their indices.
@@ -323,7 +325,8 @@ fn write_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Wr
     writer.bytes(item);
 }
 
-/// A pack that one command, or one run of sends, is still filling. Bodies are encoded as they are added.
+/// A pack (several items stored together) that one command, or a series of consecutive sends, is still filling. Bodies
+/// are encoded as they are added.
 pub(crate) struct OpenPack {
     pub first: u64,
     sender: ParticipantName,
@@ -336,7 +339,8 @@ pub(crate) struct OpenPack {
 
 impl OpenPack {
     pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> OpenPack {
-        // Most packs have a few dozen items. This capacity wastes little on a pack with a single item.
+        // Initial capacity: most packs hold a few dozen items, but a pack with a single item should waste little
+        // memory.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
         write_head(sender, send_time, &mut bodies);

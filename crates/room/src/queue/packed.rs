@@ -1,4 +1,4 @@
-//! Implements the queue operations on items that are stored in packs.
+//! Implements the queue operations on items that are stored together in one record (a pack).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,7 +34,8 @@ impl Packed {
 }
 
 impl Queue {
-    /// Appends the newest item, which has no options, to the open pack. The pack is written when the queue is stored.
+    /// Appends the newest item, which has no options, to the pack that is being filled. The pack is written when the
+    /// queue is stored.
     pub fn pack(&mut self, state: &mut State<'_>, sender: &ParticipantName, revision: Revision, item: &[u8]) {
         let (number, clock) = (self.header.last_item, state.clock());
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
@@ -90,7 +91,8 @@ impl Queue {
         Err(damaged("fresh items", "there are fewer than the queue's header says"))
     }
 
-    /// Takes ready items out of their packs, each of which is written once; see [`Self::take_undelivered`].
+    /// Leases or deletes never-delivered items, as [`Self::take_undelivered`] does. Groups the items by the record
+    /// (pack) that holds them, so that each pack is written only once.
     pub fn take_packed(
         &mut self,
         state: &mut State<'_>,
@@ -105,14 +107,15 @@ impl Queue {
             }
         }
         for (first, places) in packs {
-            // All earlier packed items have already been taken.
+            // Items are taken in order, so no earlier pack still has an undelivered item and the lower bound can move
+            // forward.
             self.header.fresh.from = self.take_undelivered(state, first, places, lease)?;
         }
         Ok(())
     }
 
-    /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the lowest
-    /// pack number at which a never-delivered item may remain.
+    /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the item
+    /// number from which to search for further packs with never-delivered items.
     pub fn take_undelivered(
         &mut self,
         state: &mut State<'_>,
@@ -150,7 +153,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Changes the lease of one item. Leases of other items in the pack may have changed since the item was looked up.
+    /// Changes the lease of one item in a pack. Reloads the pack first, because the leases of its other items may have
+    /// changed since `packed` was looked up.
     pub fn change_packed(
         &mut self,
         state: &mut State<'_>,
@@ -178,8 +182,8 @@ impl Queue {
         Ok(in_flight)
     }
 
-    /// Moves a never-delivered packed item into its own record as a ready item, for rare operations. Does nothing for
-    /// other items.
+    /// Moves a never-delivered item out of its pack into its own record as a ready item, so that rare operations need
+    /// no code for packs. Does nothing for other items.
     pub fn unpack_undelivered(&mut self, state: &mut State<'_>, number: u64) -> Result<(), TableError> {
         let Some(packed) = state.packed(self.room, self.number, number)?.filter(Packed::is_undelivered) else {
             return Ok(());
@@ -261,8 +265,8 @@ pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     })
 }
 
-/// Returns the packs that may have leased items, which are those whose delivery has begun. Includes only packs whose
-/// first item is in `firsts`.
+/// Returns the packs that may have leased items. Packs are delivered in order, so the scan ends at the first pack that
+/// still has never-delivered items. Includes only packs whose first item is in `firsts`.
 pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,

@@ -23,7 +23,8 @@ pub(crate) struct ReadyItem {
     pub priority: u8,
     pub number: u64,
     pub history: DeliveryHistory,
-    /// Position in its pack, for a never-delivered packed item.
+    /// Position of the item in the record that it shares with other items (its pack), or `None` if it has its own
+    /// record. Only never-delivered items share a record.
     pub pack: Option<InPack>,
 }
 
@@ -40,7 +41,8 @@ pub(crate) struct InPack {
 /// State that an item had when [`Queue::leave`] was called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// The item was waiting and is now out of its index, so the caller may delete it.
+    /// The item was ready, delayed or waiting in its group. It was removed from that index, so the caller may delete
+    /// it.
     Waiting(DeliveryHistory),
     /// The item is leased and was not changed.
     InFlight,
@@ -159,7 +161,8 @@ impl Queue {
         if present.head != number {
             return Ok(());
         }
-        // All earlier items of the group are deleted. Scanning from the head skips their tombstones.
+        // Scan from just after the group's current first item. All earlier items of the group are deleted, so this
+        // skips their tombstones.
         let waiting = Keys::items_from(state.keys.grouped(self.room, self.number, group, number + 1));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
         let Some((waiting, _)) = next else {
@@ -200,8 +203,8 @@ impl Queue {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             }
         }
-        // Both lists are sorted. Packed items have the lowest priority, so they are not read if higher priorities fill
-        // the limit.
+        // Merge in the items that are stored several to a record (packs); both lists are sorted. Those items have the
+        // lowest priority, so none is read if higher priorities already fill the limit.
         let above = ready.iter().filter(|ready_item| ready_item.priority > 0).count();
         ready.extend(self.undelivered_items(state, most - above, bytes)?);
         ready.sort_by_key(|ready_item| (std::cmp::Reverse(ready_item.priority), ready_item.number));
@@ -209,7 +212,8 @@ impl Queue {
         Ok(ready)
     }
 
-    /// Removes an unpacked item from the ready index. All earlier items of the same priority must already be removed.
+    /// Removes an item that has its own record from the ready index. All earlier items of the same priority must
+    /// already be removed.
     pub fn take_ready(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
         state.overlay.delete(state.keys.ready(self.room, self.number, ready_item.priority, ready_item.number));
         self.header.remove_ready(ready_item.priority)?;
@@ -230,7 +234,8 @@ impl Queue {
                 break;
             }
             match ready_item.pack {
-                // The body of a packed item is not read, so it costs no bytes.
+                // This item shares a record with others (a pack) and is deleted without reading its body, so no bytes
+                // are charged.
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, ready_item.number)?;

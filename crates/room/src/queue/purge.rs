@@ -68,8 +68,8 @@ impl Apply for PurgeItems {
     }
 }
 
-/// Returns the send time and number of each item that [`Queue::discard`] may reach. Returns nothing if the queue remembers
-/// no message ids.
+/// Returns the send time and number of each item that [`Queue::discard`] may delete within its byte budget. They are
+/// needed to delete the items' message ids, so the result is empty if the queue stores no message ids.
 fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<Vec<(Timestamp, u64)>, TableError> {
     if state.level < FeatureLevel(2) || queue.header.timers[QueueTimer::Deduplication as usize].is_none() {
         return Ok(Vec::new());
@@ -80,15 +80,16 @@ fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<V
             break;
         }
         let item = reader.item_at(state, queue, ready_item)?;
-        // The bytes of packed items are already limited, and `discard` does not count them.
+        // Count bytes as `discard` does. It skips items that share a record (a pack), because their total size was
+        // already limited when they were selected.
         bytes += if ready_item.pack.is_none() { item.item.len() } else { 0 };
         sent.push((item.send_time, ready_item.number));
     }
     Ok(sent)
 }
 
-/// Returns items that wait in a group or, if there are none, delayed items. Grouped items are purged before their
-/// group's head, so deleting the head makes no other item ready.
+/// Returns items that wait in a group or, if there are none, delayed items. The waiting items of a group are purged
+/// before the group's first item, so deleting that first item makes no other item ready.
 fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),

@@ -1,8 +1,9 @@
 //! Records that the client of a consumer's stream started, resumed or disconnected.
 //!
 //! A consumer keeps its leases when its client disconnects: the client may still acknowledge deliveries by unary calls,
-//! or resume its session. The leases are only marked. When another client starts a stream under the consumer's name,
-//! the first client has crashed, and the marked deliveries have failed.
+//! or resume its session. The leases are only marked as disconnected. If another client then starts a stream under the
+//! consumer's name, the first client is assumed to have crashed, and the deliveries under the marked leases count as
+//! failed.
 
 use conclave_types::{ParticipantName, QueueName, RoomUid};
 

@@ -34,7 +34,7 @@ impl Apply for SendItems {
     }
 
     fn payload_bytes(&self) -> usize {
-        // The options of an item are two short texts and a few numbers at most.
+        // Estimate 64 bytes for the options of an item, which are at most two short texts and a few numbers.
         self.items.iter().map(Bytes::len).sum::<usize>() + self.options.len() * 64
     }
 
@@ -74,8 +74,8 @@ impl Apply for SendItems {
 }
 
 /// Consecutive frames of a session, each a [`SendItems`] of one item without options, merged into one command. The
-/// command's origin is the first frame. Busy senders mostly send this way, and one merged command is much cheaper to
-/// process.
+/// command carries the session and sequence number of the first frame. Busy senders mostly send single items without
+/// options, and one merged command is much cheaper to process than many small ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendRun {
     pub room: RoomUid,
@@ -95,13 +95,14 @@ impl Apply for SendRun {
     }
 
     fn apply(self, _: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        // `crate::apply` runs the frames together if none can be refused, and otherwise one by one.
+        // Never reached: `crate::apply` handles merged sends itself. It applies them together if none can be refused,
+        // and otherwise one by one.
         Err(TableError("a run of sends is more than one transaction".to_owned()).into())
     }
 }
 
-/// Finds items whose message id was used before, or earlier in the same send. Returns their indices and the item number
-/// of the first duplicate's original.
+/// Finds items whose message id was used before, or earlier in the same send. Returns their indices, and the number of
+/// the earlier item that the first of them duplicates.
 fn find_duplicates(
     state: &State<'_>,
     queue: &Queue,
@@ -180,8 +181,8 @@ impl Queue {
             NotBefore::After(ms) => Some(clock.plus_ms(ms)),
             NotBefore::At(time) => Some(time),
         };
-        // The time to live starts when the item becomes deliverable. Otherwise an item with a longer delay would never
-        // be delivered.
+        // The time to live starts when the item becomes deliverable. Otherwise an item whose delay is longer than its
+        // time to live would expire before it could be delivered.
         let born = not_before.map_or(clock, |due| due.max(clock));
         let record = Item {
             sender: sender.clone(),
@@ -199,10 +200,11 @@ impl Queue {
     /// Drops old items if the overflow policy allows, and returns true if the queue accepts `count` more items with
     /// `bytes` in total.
     ///
-    /// If the budget runs out while droppable items remain, the queue accepts the items and exceeds its limits. Later
-    /// sends continue the dropping. Otherwise a queue far over its limits would drop the same items and roll back for
-    /// every refused send. The queue can grow to twice its byte limit this way. Beyond that, large items that would
-    /// replace small items are refused.
+    /// If the budget runs out while droppable items remain, the queue accepts the new items and exceeds its limits.
+    /// Later sends continue the dropping. Refusing the send would roll back the drops, so a queue far over its limits
+    /// would repeat the same drops for every send and never shrink. By accepting such sends, the queue can grow to
+    /// twice its byte limit. Beyond that size, a send is refused if it cannot drop enough small items to make space for
+    /// its large ones.
     pub fn make_room(
         &mut self,
         state: &mut State<'_>,

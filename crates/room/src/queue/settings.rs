@@ -48,8 +48,8 @@ pub struct QueueSettings {
     pub overflow: Overflow,
     /// Maximum time to live of an item. `None` means no limit.
     pub retention_ms: Option<u64>,
-    /// Maximum number of in-flight deliveries, for the whole queue and per consumer. 0 per consumer means no separate
-    /// limit.
+    /// Maximum number of in-flight deliveries for the whole queue. `max_in_flight_per_consumer` is the limit for each
+    /// consumer, where 0 means no separate limit.
     pub max_in_flight: u32,
     pub max_in_flight_per_consumer: u32,
     /// Name of the dead-letter queue. `None` means the queue's own name followed by `.dead`.

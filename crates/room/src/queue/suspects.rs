@@ -19,7 +19,8 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::state::State;
 
-/// Maximum number of suspects in a queue header. Further suspects become ready immediately.
+/// Maximum number of items that a queue isolates at a time because they may have crashed a consumer. Further such items
+/// become ready immediately.
 pub(crate) const MAX_SUSPECTS: usize = 128;
 
 /// An item that may have crashed its consumer, as listed in the queue header.
@@ -37,7 +38,8 @@ impl Suspect {
 }
 
 impl Queue {
-    /// Adds an item that is currently in no state index to the suspects.
+    /// Isolates an item that may have crashed its consumer: lists it as a suspect and delays it. The item must not be
+    /// ready, delayed or leased already.
     pub fn add_suspect(
         &mut self,
         state: &mut State<'_>,
@@ -62,8 +64,8 @@ impl Queue {
         index.map(|index| self.header.suspects.remove(index)).is_some()
     }
 
-    /// Removes the next suspect from the delayed index for delivery. Returns `None` if a ready item has a higher
-    /// priority. Discards expired suspects.
+    /// Removes the next item that is suspected of crashing a consumer from the delayed index, and returns it for
+    /// delivery. Returns `None` if a ready item has a higher priority. Discards suspected items that have expired.
     pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.used_levels().next().is_some_and(|(ready, _)| ready > priority) {
@@ -83,7 +85,8 @@ impl Queue {
         Ok(None)
     }
 
-    /// Discards the oldest suspect of the lowest priority. Returns false if there is none.
+    /// Among the items suspected of crashing a consumer, discards the oldest of the lowest priority. Returns false if
+    /// there is none.
     pub fn discard_suspect(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<bool, TableError> {
         let suspects = &self.header.suspects;
         let lowest = suspects.last().map(|last| last.priority);

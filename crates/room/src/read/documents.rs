@@ -189,9 +189,9 @@ pub fn is_copy_of_former_document(
 }
 
 /// True if a client that watched `path` up to revision `up_to` has a copy of a different document than the current one.
-/// False if no former document is recorded for the path, because the client then has no copy.
+/// False if no deleted or renamed document is recorded for the path, because the client then cannot have a copy of one.
 ///
-/// The room stores a limited number of path changes. Older changes are ignored.
+/// The room stores a limited number of document creations, renames and deletions. Older ones are ignored.
 pub fn followed_former_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -200,7 +200,8 @@ pub fn followed_former_document(
     up_to: Revision,
 ) -> Result<bool, TableError> {
     let (keys, present) = (Keys::new(group), document(reads, group, room, path)?);
-    // A document that is unchanged since `up_to` has not been renamed either.
+    // A rename also updates a document's revision. So a document that is unchanged since `up_to` was already at this
+    // path then.
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
         return Ok(false);
     }
@@ -212,7 +213,7 @@ pub fn followed_former_document(
     let range = keys.document_changes_after(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
-        // The first later change to the path shows which document was at the path before.
+        // The first change to this path after `up_to` shows which document, if any, was at the path at `up_to`.
         match &change {
             PathChange::Created { path: to } | PathChange::Renamed { to, .. } if to == path => return Ok(true),
             PathChange::Deleted { path: from } | PathChange::Renamed { from, .. } if from == path => {

@@ -1,7 +1,8 @@
 //! Reads the items of a queue by state.
 //!
-//! A packed item has no key in a state index, so this module builds the key that the item would have. Packed and
-//! unpacked items of a state then sort in one order, and a page position has the same meaning for both.
+//! An item that shares a record with others (a pack) has no key of its own in the ready or in-flight index. This module
+//! builds the key that such an item would have. All items of a state then sort in one order, and a page cursor works
+//! the same for items inside and outside packs.
 
 use std::iter::Peekable;
 
@@ -66,12 +67,13 @@ impl ItemView {
 /// A page of items, and the position of the last item.
 pub type ItemsPage = (Vec<ItemView>, Option<Vec<u8>>);
 
-/// An item's key and value in a state index. For a packed item, both are built on the fly.
+/// An item's key and value in the index of its state. For an item that shares a record with others (a pack), both are
+/// built on the fly.
 struct IndexEntry {
     key: Bytes,
     value: Bytes,
     number: u64,
-    /// The item's content, if the item is in a pack.
+    /// The item's content, if it was read from a record shared with other items (a pack).
     packed: Option<Item>,
 }
 
@@ -148,14 +150,15 @@ pub fn item(
             return view(number, place, item, &key, value).map(Some);
         }
     }
-    // An item has no state only while its room is being deleted.
+    // The item's record exists, but no index lists it. That is only valid while its room is being deleted.
     match load::<RoomHeader>(reads, &keys.room_header(room))? {
         Some(header) if header.state == RoomState::Active => Err(damaged(Item::NAME, "it has no state")),
         _ => Ok(None),
     }
 }
 
-/// Returns an item that is ready or leased in a pack. Scans only the packs that can contain its number, at most 128.
+/// Returns a ready or leased item that shares a record with other items (a pack). Scans only the packs that can contain
+/// its number, at most 128.
 fn packed_item(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -214,7 +217,8 @@ fn standing<'r>(
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
 }
 
-/// Iterates over the packed items in one state, starting at the key `from`. An empty key selects all items.
+/// Iterates over the items in one state that are stored several to a record (packs), starting at the key `from`. An
+/// empty key selects all items.
 fn packed<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: Keys,
@@ -223,7 +227,8 @@ fn packed<'r>(
     place: ItemStatus,
     from: Vec<u8>,
 ) -> IndexEntries<'r> {
-    // A position within this index gives the item number to start from. Packed items have the lowest priority.
+    // If the cursor `from` lies within this index, its item number is where to start. Items in packs have the lowest
+    // priority, so only that part of the ready index matters.
     let first_of_place = match place {
         ItemStatus::Ready => keys.ready(room, queue, 0, 0),
         ItemStatus::InFlight => keys.in_flight(room, queue, 0),

@@ -24,7 +24,8 @@ pub struct QueueView {
     pub leased: u64,
     /// Number of items whose delay has not ended.
     pub delayed: u64,
-    /// Delayed items that a consumer without deliveries may receive earlier.
+    /// Number of items that may have crashed their consumer. They count as delayed, but an idle consumer may receive
+    /// one before its delay ends.
     pub suspects: u64,
     /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,

@@ -80,10 +80,10 @@ pub fn revision(
     Ok(header.filter(|header| header.state == RoomState::Active).map(|header| header.revision))
 }
 
-/// Returns up to `limit` rooms of a project, ordered by slot and name, starting after the position `after`.
+/// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
 ///
-/// The directory is ordered by slot first, so the scan seeks from slot to slot. The cost depends on the shard's slots
-/// and the rooms returned, not on the rooms of other projects.
+/// Room names are keyed by slot first and project second, so the scan seeks to the project in each slot. The cost
+/// depends on the number of the shard's slots and the rooms returned, not on the rooms of other projects.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

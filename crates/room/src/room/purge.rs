@@ -1,10 +1,11 @@
 //! Removes the data of a deleted room, in bounded steps.
 //!
-//! An unfinished step reschedules itself after all work that is already due, so a large room does not delay lease
-//! expiry in other rooms. The header is deleted last, because it marks the room's uid as being deleted. The room's
-//! documents are recorded as former documents, like individually deleted ones ([`crate::document::former`]).
-//! Replica-local document data is removed separately, by [`crate::local::sweep`]. Invariant: once the header is
-//! deleted, no replicated key and no due entry of the room is left.
+//! If data remains after a step, the next step is scheduled behind all timers that are already due. So a large room
+//! does not delay lease expiry in other rooms. The room's header record is deleted last, because it marks the room as
+//! being deleted. The room's documents are remembered like individually deleted ones, so that old client copies are
+//! recognised ([`crate::document::former`]). Replica-local document data is removed separately, by
+//! [`crate::local::sweep`]. Invariant: once the header record is deleted, no replicated key and no timer of the room is
+//! left.
 
 use conclave_types::{DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
 
@@ -24,7 +25,7 @@ use crate::{TableError, TableReads, Tables};
 const STEP_KEYS: usize = 384;
 /// Maximum number of documents in one step.
 const STEP_DOCUMENTS: usize = 32;
-/// Number of Yjs client ids read after which a step takes no further document.
+/// Limit on the Yjs client ids that one purge step reads. Once it is reached, the step starts no further document.
 const STEP_CLIENTS: usize = 4_096;
 /// Maximum bytes of values that one step reads.
 const STEP_BYTES: usize = 4 << 20;
@@ -61,7 +62,7 @@ pub(crate) fn purge(
 #[derive(Default)]
 struct Step {
     to_delete: Vec<KeyToDelete>,
-    /// Removed documents that must be recorded as former documents.
+    /// Removed documents whose Yjs client ids must be stored, to recognise old client copies.
     documents: Vec<PurgedDocument>,
     /// Item counts of the removed queues.
     backlog: Backlog,
@@ -75,14 +76,16 @@ struct PurgedDocument {
     clients: Vec<YjsClient>,
 }
 
-/// A key to remove, and the due entries that its record owns.
+/// A key to remove, and the timers to cancel together with its record.
 type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
-    // At feature level 1, a step must end where it ends in version 0.1.0, regardless of its number of documents.
+    // At feature level 1, replicas may still run version 0.1.0, and all must delete the same keys in each step. That
+    // version does not remember deleted documents or limit their number per step.
     let remembers_documents = state.level >= FeatureLevel(2);
-    // Keep the labels until the last document is removed, because they contain the project and room name.
+    // Keep the room's labels record until the last document is removed. It holds the project and room name, under which
+    // deleted documents are remembered.
     let from = if remembers_documents { key_after(state.keys.room_labels(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {

@@ -1,14 +1,16 @@
 //! Attaches a client to a session that it resumes, and fences off the session's older streams.
 //!
-//! The client's resume token contains its issue time. `issued` must not be later than the clock of the entry that
-//! attached, or for a new session, of its first durable frame. An attach counts as activity, so a record that existed
-//! when the token was issued still exists 10 minutes later. So if there is no record and the token is more recent than
-//! that, the session never had a record and no outcome was lost. A record is then created, to fence off frames of the
-//! old stream that may still be in transit.
+//! A session without a stored record has either expired or never sent a durable frame. The issue time in the client's
+//! resume token (`issued`) tells the two cases apart. That time must not be later than the clock of the log entry that
+//! attached the session or, for a new session, that held its first durable frame. An issue time that is late by up to
+//! [`ISSUED_SLACK_MS`] is tolerated. An attach counts as activity, so a session record cannot expire within 10 minutes
+//! of the token's issue time. If the token is younger than that and there is no record, the session never had a record
+//! and no outcome was lost. A record is then created, to fence off frames of the old stream that may still be in
+//! transit.
 //!
-//! If the Welcome is lost, the client retries the attach with the same token. So a token is refused only after a newer
-//! attachment has sent a durable frame. Until then the latest attach takes over, and older streams end. An issue time
-//! that is late by up to [`ISSUED_SLACK_MS`] is tolerated.
+//! If the Welcome reply with the new token is lost, the client retries the attach with its old token. So an old token
+//! is refused only after a newer stream has sent a durable frame. Until then each attach takes over the session, and
+//! older streams end.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{AttachmentNumber, ParticipantName, RoomUid, SessionId, Timestamp};
@@ -18,7 +20,8 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, Refusal};
 
-/// Maximum time by which a token's issue time may be later than the entry that attached the session.
+/// Maximum time by which a resume token's issue time may be later than the time of the log entry that attached the
+/// session.
 const ISSUED_SLACK_MS: u64 = 5_000;
 
 /// Attaches a client to a session that it resumes. A new session needs no command: its record is made by its first
@@ -28,11 +31,12 @@ pub struct AttachSession {
     pub room: RoomUid,
     pub session: SessionId,
     pub owner: ParticipantName,
-    /// The attachment number of the presented token.
+    /// Number of the stream for which the client's resume token was issued.
     pub presented: AttachmentNumber,
-    /// Issue time of the presented token, on the applied clock.
+    /// Issue time of the client's resume token, on the shard's clock.
     pub issued: Timestamp,
-    /// True if the client has unacknowledged durable frames. An expired session then cannot be renewed silently.
+    /// True if the client has durable frames without a reply. If the session has expired, their outcomes are lost, so
+    /// the client gets an error instead of a new session.
     pub unacknowledged: bool,
 }
 

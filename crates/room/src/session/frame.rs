@@ -19,7 +19,8 @@ pub(crate) fn run(state: &mut State<'_>, frame: SessionFrame, operation: Operati
         Some(record) if frame.attachment < record.attachment => Ok(Outcome::Refused(Refusal::Superseded)),
         Some(record) if frame.sequence <= record.last => repeat(state, frame, record),
         Some(_) => first_time(state, frame, operation),
-        // Sequence numbers start at 1, and a client cannot acknowledge a reply before sending its frame.
+        // Refuse an invalid first frame. Sequence numbers start at 1, and a frame cannot acknowledge its own reply or a
+        // later one.
         None if frame.sequence <= frame.acknowledged => Ok(Outcome::Refused(Refusal::NotApplied)),
         None => first_time(state, frame, operation),
     }

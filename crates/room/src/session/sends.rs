@@ -1,10 +1,10 @@
-//! Applies consecutive sends from one session to one queue as a single run. Such sends make up most of a typical log
+//! Applies consecutive sends from one session to one queue together, as a run. Such sends make up most of a typical log
 //! entry.
 //!
 //! Each send still gets its own revision, item numbers and outcome, whether it is a separate command or part of an
-//! [`Operation::SendRun`]. The shared records (room, session and queue) are loaded and stored once per run, which saves
-//! half the cost of a send. A run includes only sends that cannot be refused. The first send that could be refused ends
-//! the run and is applied separately.
+//! [`Operation::SendRun`]. The room, session and queue records are loaded and stored once for all these sends, which
+//! halves the cost of a send. Only sends that cannot be refused are applied together. The first send that could be
+//! refused ends the series and is applied separately.
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
@@ -17,12 +17,12 @@ use crate::state::{Actor, State};
 use crate::{Command, Operation, Origin, Outcome, SessionFrame, TableError};
 
 pub(crate) struct Sends {
-    /// Session frame of the first send of the run.
+    /// Session frame of the first of the sends that are applied together.
     frame: SessionFrame,
     room: RoomHeader,
     record: SessionRecord,
     queue: Queue,
-    /// All outcomes of the session in this log entry, including those from before the run.
+    /// All outcomes of the session in this log entry, including those of commands before these sends.
     outcomes: OpenOutcomes,
 }
 
@@ -51,8 +51,9 @@ impl SimpleSend<'_> {
 }
 
 impl Sends {
-    /// Starts a run if `command` qualifies and either contains several sends or is followed by a `next` that also
-    /// qualifies.
+    /// Starts to apply consecutive sends together. Returns `None` unless `command` sends items without options and
+    /// cannot be refused. Also returns `None` for a single send if the `next` command cannot be applied together with
+    /// it.
     pub fn begin(
         state: &mut State<'_>,
         command: &Command,
@@ -80,7 +81,8 @@ impl Sends {
         Ok(Some(sends))
     }
 
-    /// True if the command can join this run and cannot be refused.
+    /// True if the command can be applied together with the preceding sends: it has the same session and queue, and
+    /// cannot be refused.
     pub fn fits(&self, command: &Command) -> bool {
         let Some(SimpleSend { frame, queue, sender, items, frames }) = SimpleSend::of(command) else { return false };
         frame.session == self.frame.session
@@ -90,7 +92,7 @@ impl Sends {
             && frame.sequence > self.record.last
             && frame.sequence.0.checked_add(frames as u64).is_some()
             && *queue == self.queue.header.name
-            // Watchers see a single sender for the whole run.
+            // Watchers get one change event for all these sends, so all must have the same sender.
             && *sender == self.frame.owner
             && self.queue.has_room(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
     }
@@ -122,7 +124,7 @@ impl Sends {
         Ok(())
     }
 
-    /// Stores the room, session and queue records that the run changed.
+    /// Stores the room, session and queue records that the sends changed.
     pub fn end(self, state: &mut State<'_>) -> Result<(), TableError> {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;

@@ -28,7 +28,7 @@ impl Actor {
         }
     }
 
-    /// Merges two actors, keeping only the fields on which they agree.
+    /// Merges another actor into this one. Keeps the participant and the session only where both actors have the same.
     fn and(&mut self, other: &Actor) {
         if self.participant != other.participant {
             self.participant = None;
@@ -85,7 +85,7 @@ impl Effects {
         }
     }
 
-    /// Returns the queues that the entry changed, each with the actor of the changes.
+    /// Returns the queues that the entry changed, each with the participant and session that made the changes.
     pub fn take_queues_changed(&mut self) -> BTreeMap<QueueId, Actor> {
         std::mem::take(&mut self.queues_changed)
     }

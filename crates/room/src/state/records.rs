@@ -67,7 +67,7 @@ impl State<'_> {
     }
 
     pub fn set_queue(&mut self, room: RoomUid, queue: QueueNumber, header: Option<QueueHeader>) {
-        // The old header is cached, because callers read a queue before changing it.
+        // Looking only in the cache is enough: callers read a queue before changing it, which caches its old header.
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
         self.count_backlog(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
         self.records.queues.set((room, queue), header);
@@ -105,7 +105,8 @@ impl State<'_> {
         self.records.in_flight.follow((room, queue, item), in_flight);
     }
 
-    /// Returns the pack in which an item was sent, if that pack still exists. The item itself may have left the pack.
+    /// Returns the record (pack) in which an item was stored together with others when it was sent, if that record
+    /// still exists. The item itself may have been removed from the pack.
     pub fn packed(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<Packed>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let found = |first: u64, pack: &Arc<Pack>| {
@@ -118,7 +119,8 @@ impl State<'_> {
             return Ok(Some(packed));
         }
         let mut last = None;
-        // Try the item's own number first: most uncached packs hold one item, and then so do up to 127 earlier packs.
+        // First look for a pack that begins exactly at `item`, because most uncached packs hold a single item. The
+        // second scan starts 127 items earlier, and would then read up to 127 other single-item packs.
         for from in [item, first_pack_of(item)] {
             for pack in packs_from(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
@@ -236,7 +238,8 @@ impl State<'_> {
         let end = self.keys.document_clocks(room, document).end;
         let stored = self.overlay.scan(&from, &end).take(most);
         let mut clients = stored.map(|pair| Keys::parse_clock(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
-        // Include cached clocks, because recent changes may not be in the overlay yet.
+        // Include the cached clocks, because recent changes may not have been written to the batch's write buffer (the
+        // overlay) yet.
         let of = |client| (room, document, YjsClient(client));
         let decoded = self.records.clocks.keys_in(of(first.0)..=of(u64::MAX)).take(most);
         clients.extend(decoded.map(|(_, _, client)| *client));

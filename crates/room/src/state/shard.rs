@@ -15,7 +15,8 @@ pub(crate) struct ShardHeader {
     pub clock: Timestamp,
     /// The number the next room gets.
     pub next_room: u64,
-    /// Lower bound of the deadlines in the due index. Scans begin here to skip the tombstones of deleted entries.
+    /// Lower bound for the deadlines of all timers. Scans of the timer index begin here to skip the tombstones of
+    /// deleted timers.
     pub due_from: Timestamp,
     /// Item counts summed over all queues of the shard.
     pub backlog: Backlog,
@@ -40,7 +41,7 @@ impl Record for ShardHeader {
         writer.time(self.clock);
         writer.varint(self.next_room);
         writer.time(self.due_from);
-        // The backlog is omitted if it is empty. Older records lack it too.
+        // The item counts are omitted if all are 0. Records written by older versions lack them too.
         if self.backlog != Backlog::NONE {
             self.backlog.write(writer);
         }

@@ -17,12 +17,14 @@ use crate::queue::{AckedBlock, InFlight, Pack, QueueHeader};
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
 
-/// Cache size above which all records are dropped after a batch. So many records belong to many different rooms and are
-/// unlikely to be reused soon.
+/// Number of cached records allowed on top of the two limits below. If the cache exceeds the sum of all three after a
+/// batch, it is cleared. A cache that large covers many different rooms, so its records are unlikely to be reused soon.
 const MAX_RECORDS: usize = 512;
-/// Additional limit for cached in-flight records. A queue allows 1,000 in-flight items by default.
+/// Separate limit for cached in-flight records. The limit is about twice the 1,000 in-flight items that a queue allows
+/// by default.
 const MAX_IN_FLIGHT: usize = 2_048;
-/// Additional limit for cached packs: enough for 1,000 in-flight items sent one by one, or 32,000 sent in batches.
+/// Separate limit for cached packs (records shared by several items). The limit is enough for 1,000 in-flight items
+/// that were sent one by one, or 32,000 sent in batches.
 const MAX_PACKS: usize = 1_024;
 
 /// Decoded records cached by a shard's last batch. The default value is empty.
@@ -66,9 +68,10 @@ pub(super) struct Records {
     pub message_logs: Cache<RoomUid, MessageLog>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
-    /// Written through to the overlay immediately, because lease scans read the overlay.
+    /// Changes are also written to the batch's write buffer (the overlay) immediately, because scans for leases do not
+    /// look in this cache.
     pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlight>>,
-    /// Keyed by first item number, and also written through to the overlay immediately.
+    /// Keyed by the number of the pack's first item. Changes are also written to the batch's write buffer immediately.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
 }
 

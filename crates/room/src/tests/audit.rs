@@ -49,7 +49,7 @@ struct Seen {
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
-    /// Keyed by encoded project and room name.
+    /// Summaries of the deleted or renamed documents, keyed by encoded project and room name.
     departures: BTreeMap<Vec<u8>, Departures>,
     departed: BTreeMap<Vec<u8>, BTreeMap<u64, Departure>>,
 }
@@ -82,7 +82,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     let mut owned: BTreeSet<(Timestamp, Vec<u8>)> = BTreeSet::new();
     let mut own = |deadline, due: Due| assert!(owned.insert((deadline, keys.due(deadline, &due))));
     for ((room, queue), tables) in &seen.queues {
-        // In a room being deleted, the queue header and its due entries may already be removed.
+        // If the room is being deleted, the queue's header record and timers may already be removed.
         for (timer, at) in tables.header.iter().flat_map(|header| QueueTimer::ALL.into_iter().zip(header.timers)) {
             at.into_iter().for_each(|at| own(at, Due::Queue(timer, *room, *queue)));
         }
@@ -102,7 +102,8 @@ pub(super) fn audit(tables: &MemoryTables) {
     for entry in &owned {
         let (_, due) = keys.parse_due(&entry.1).unwrap();
         if let Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _) = due {
-            // In a room being deleted, a due entry may be removed before its record, but never after.
+            // While a room is being deleted, a timer may be removed before the record that refers to it, but never
+            // after.
             assert!(seen.due.contains(entry) || !seen.active.contains_key(&room), "nobody looks after {due:?}");
         } else {
             assert!(seen.due.contains(entry), "nobody looks after {due:?}");
@@ -122,7 +123,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     audit_former_documents(&seen, &keys, header.clock);
 }
 
-/// Checks that each former document has both a record by path and a record by number.
+/// Checks that each deleted or renamed document has both of its records: one keyed by path and one keyed by number.
 fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
     assert!(seen.departures.keys().eq(seen.departed.keys()), "departures without a summary, or a summary of none");
     let mut former = BTreeSet::new();
@@ -273,10 +274,11 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
     }
 }
 
-/// Collects a record of key class 8. The key holds a project and room name, followed by a number unless the record is
-/// the summary.
+/// Collects one record about deleted or renamed documents (key class 8). The key holds a project and room name. A
+/// number follows, except in the key of the room's summary record.
 fn look_at_departure(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
-    // The summary sorts first, and no encoded room name is a prefix of another.
+    // A room's summary record sorts before its numbered records, and no encoded room name is a prefix of another. So a
+    // key that starts with the last summary's key is a numbered record of that room.
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
         Some((names, _)) => {
             let departed = seen.departed.entry(names.clone()).or_default();

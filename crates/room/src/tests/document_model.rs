@@ -13,8 +13,8 @@ use crate::local::{swap_base, sweep};
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
-/// Yjs client ids that write. One id is too small to identify a document, so it is not recorded when the document is
-/// deleted.
+/// Ids of the Yjs clients that write in this test. Id 999 is too small to identify a document, so it is not recorded
+/// when the document is deleted.
 const CLIENTS: Range<u64> = 999..1_002;
 
 #[derive(Debug, Clone)]
@@ -240,7 +240,8 @@ fn check(shard: &Shard, model: &Model) {
         let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
         assert_eq!(clocks, document.clocks());
 
-        // All updates after `kept_from` are stored, and the local header counts the updates in the base.
+        // Check that all updates after `kept_from` are stored, and that the compaction state counts the merged updates
+        // correctly.
         let header = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
         let kept_from = header.map_or(0, |header| header.kept_from.0);
         let updates = read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(0), 999, usize::MAX);
@@ -300,7 +301,7 @@ proptest! {
             audit(&shard.tables);
         }
         check(&shard, &model);
-        // The sweep removes the data of deleted documents and nothing else.
+        // Check that cleaning up replica-local data removes only the data of deleted documents.
         shard.advance();
         sweep_all(&mut shard, 7);
         check(&shard, &model);

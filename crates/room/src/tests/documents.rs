@@ -114,7 +114,7 @@ fn repeated_delete_only_update_is_stored_each_time() {
         assert_eq!(shard.run(deletes), Outcome::Pushed { revision: Revision(revision) });
     }
     assert_eq!(updates(&shard, number("d", &shard)), [(2, 3), (3, 1), (4, 1)]);
-    // A deleting update that also repeats known clocks does not move a clock backwards.
+    // Push an update that deletes content and repeats older clocks. The document's clock must stay at 9.
     shard.run(push("d", &[(7, 3, 9)]));
     shard.run(push_with("d", clocks(&[(7, 0, 3)], &[], true), "x"));
     let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, number("d", &shard)).unwrap();
@@ -250,7 +250,8 @@ fn creating_a_document_over_the_room_limit_is_refused() {
     assert_eq!(list(Some("d09999"), 5), ["more"]);
     assert_eq!(list(Some("more"), 5), [""; 0]);
 
-    // The number of stored path changes is limited too: the last two changes evicted the oldest.
+    // The room stores a limited number of creations, renames and deletions. The last two exceeded that limit and
+    // evicted the oldest two.
     let trimmed_to = read::document_changes_trimmed_to(&shard.tables, GROUP, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
     let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();

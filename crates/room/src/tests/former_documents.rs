@@ -199,7 +199,8 @@ fn records_of_deleted_documents_are_limited_per_room() {
     assert_eq!(former_documents(&shard), 10_000);
     assert!(is_copy(&shard, "d/1500", &[1_500]) && !is_copy(&shard, "d/1499", &[1_499]), "the newest are remembered");
     audit(&shard.tables);
-    // The last 250 were deleted one millisecond ago, all others earlier.
+    // Wait until all records have expired except those of the last 250 documents, which were deleted one millisecond
+    // ago.
     shard.wait(FORMER_DOCUMENT_MS - 2);
     shard.advance();
     assert_eq!(former_documents(&shard), 250, "those that were deleted last");

@@ -32,7 +32,8 @@ fn kept(shard: &Shard) -> Vec<u64> {
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
-/// Installs a new base, expecting the current local header. Returns true if the base was installed.
+/// Stores `base` as the result of compacting the document up to `upto`, based on the current compaction state. Returns
+/// true if the result was accepted.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
     swap_from(shard, expected.as_ref(), base, upto)

@@ -118,7 +118,7 @@ proptest! {
             prop_assert_eq!((log.trimmed_to.0, log.last.0, log.retention), (trimmed_to, last, model.retention));
             prop_assert_eq!(log.count, model.kept().len() as u64);
         }
-        // One second later, the log is within its retention limits.
+        // Trimming may lag by one second, so wait that long and check that the log is then within its retention limits.
         shard.wait(1_000);
         shard.advance();
         model.follow(&shard);

@@ -84,7 +84,7 @@ fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
         ItemOptions {
             priority,
-            // Items of a group get no delay, because the rest of the group would have to wait.
+            // Generate no delay for an item in a group, because it would hold up the rest of the group.
             not_before: if group.is_some() { NotBefore::Now } else { not_before },
             ttl_ms,
             group,
@@ -126,7 +126,8 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
             overflow: Some(if drops { Overflow::DropOldest } else { Overflow::Reject }),
             ..none()
         }),
-        // Weighted higher, because waking a consumer at its limit takes two of these patches.
+        // Generate this change more often. Testing that a consumer at its limit is woken needs it twice: once to lower
+        // the limit and once to raise it.
         5 => (1..8u32, 0..4u32).prop_map(move |(all, one)| SettingsPatch {
             max_in_flight: Some(all),
             max_in_flight_per_consumer: Some(one),
@@ -265,8 +266,9 @@ impl ShardAndModel {
             .collect()
     }
 
-    /// Runs a step on the shard and the model. Checks that every consumer that can newly receive is woken: by a queue
-    /// wake-up, or by a consumer wake-up if the consumer was at its limit.
+    /// Runs a step on the shard and the model. Checks that the step wakes every consumer that can receive now but could
+    /// not before. A consumer that was at its lease limit needs a wake-up aimed at consumers. For the others, the
+    /// queue's wake-up is enough.
     fn run(&mut self, name: &str, step: Step) {
         let (before, queues) = (self.receivers(), self.plain.queues.clone());
         let effects = self.run_one(name, step);
@@ -424,7 +426,7 @@ impl ShardAndModel {
 
     /// Receives and acks all remaining items, then checks that the queues are empty and every item ended exactly once.
     fn drain(mut self) {
-        // The first round expires leases. The second round ends the resulting delays.
+        // Wait twice: first for all leases to expire, then for the redelivery delays that the expired leases started.
         for _ in 0..2 {
             self.run("jobs", Step::Wait(20 * MINUTE));
             self.advance_fully();

@@ -48,8 +48,8 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
-        // This limit is never reached. A purge counts stored-outcome keys against the limit, and their number differs
-        // by design.
+        // Use a limit that is never reached. A room purge counts the keys of stored outcomes against the limit, and
+        // their number depends on how commands are split into entries. A lower limit would make the states differ.
         2 => Just(advance(10_000)),
         12 => in_a_room(queue_operation()),
         8 => in_a_room(document_operation()),
@@ -249,8 +249,8 @@ fn origin() -> impl Strategy<Value = Origin> {
     ]
 }
 
-/// One step: a command, the time that passes before it, whether the split run starts a new entry or batch there, and
-/// the local maintenance after that batch.
+/// One test step: a command, the time that passes before it, whether a new entry and a new batch start there when the
+/// steps are split, and the replica-local maintenance after that batch.
 type Step = (Command, u64, bool, bool, Local);
 
 fn step() -> impl Strategy<Value = Step> {
@@ -324,14 +324,15 @@ fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
     unpacked(&keys, dump)
 }
 
-/// Returns the key of a pack's bodies, which differs from the pack's key only in the tag.
+/// Returns the key that holds the item bodies of a pack (items stored together). It differs from the pack's own key
+/// only in the tag byte.
 fn bodies_of(pack: &[u8]) -> Vec<u8> {
     const TAG: usize = 13;
     assert_eq!(pack[TAG], Tag::Pack as u8);
     [&pack[..TAG], &[Tag::Bodies as u8], &pack[TAG + 1..]].concat()
 }
 
-/// Rewrites the dump so that each packed item has a key of its own.
+/// Rewrites the dump so that items which share a record (a pack) each have a key of their own.
 fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, Bytes> {
     let mut apart = BTreeMap::new();
     for (key, value) in &dump {
@@ -357,7 +358,7 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
 }
 
 /// Applies the steps in three ways and compares the results: in one batch, one by one, and split as the steps specify.
-/// Returns the first and the last of those states.
+/// Returns the states of the first and the third way.
 fn assert_same_state_for_any_split(steps: &[Step]) -> Result<(MemoryTables, MemoryTables), TestCaseError> {
     let (whole, outcomes) = run(steps, |_| false, |_| false, false, false, true);
     let (single, single_outcomes) = run(steps, |_| true, |_| true, true, true, false);

@@ -30,7 +30,8 @@ fn reusing_a_request_id_for_another_operation_is_refused() {
     shard.run(request("r1", send(&["a"])));
     assert_eq!(shard.run(request("r1", ack(&[(1, 1)]))), Outcome::Refused(Refusal::RequestIdReused));
     assert_eq!(shard.run(request("r1", create_room("other"))), Outcome::Refused(Refusal::RequestIdReused));
-    // Both queues use the same item numbers, so one queue's result could be mistaken for the other's.
+    // Reusing the id for another queue must be refused too. Both queues use the same item numbers, so the stored result
+    // would look valid for the wrong queue.
     shard.run(on("other", send(&["a"])));
     assert_eq!(shard.run(request("r1", on("other", send(&["a"])))), Outcome::Refused(Refusal::RequestIdReused));
     shard.run(request("r2", create_room("third")));

@@ -98,12 +98,13 @@ fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);
     });
-    // The lookup also reads the 127 preceding items, because they could share a pack with this item.
+    // The bound allows for the 127 preceding items. The lookup reads them because up to 128 consecutive items can share
+    // one record.
     assert!(read < 200, "{read} pairs were read");
 }
 
-/// Times repeated batches of 256 commands from one session. Prints the fastest batch, because other processes share the
-/// machine.
+/// Times repeated batches of 256 commands from one session. Prints only the fastest batch, because other processes on
+/// the machine slow down the rest.
 #[expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,

@@ -27,8 +27,8 @@ fn numbers(shard: &Shard) -> Vec<u64> {
     versions(shard).into_iter().map(|version| version.version.0).collect()
 }
 
-/// Returns the base and the updates at a version, concatenated. In these tests a base is the concatenation of its
-/// updates.
+/// Returns the document's content at a version. In these tests, compacting a document simply concatenates its updates,
+/// so the content is the compacted part followed by the later updates.
 fn content(shard: &Shard, version: u64) -> String {
     let content = read::document_at(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
     let pieces = content.base.into_iter().chain(content.updates);
@@ -167,7 +167,8 @@ fn version_limits_evict_automatic_versions_and_refuse_saved_ones() {
     assert_eq!(versions(&shard).len(), MAX_AUTOMATIC_VERSIONS + MAX_SAVED_VERSIONS);
     shard.run(delete_version("d", numbers(&shard)[MAX_AUTOMATIC_VERSIONS]));
     write(&mut shard, "a");
-    // This version is so large that all other automatic versions must be deleted, and a second one would not fit.
+    // Save a version so large that all other automatic versions must be deleted to stay within the size limit. The even
+    // larger version below does not fit at all.
     assert!(matches!(shard.run(save_automatically("d", MAX_VERSIONS_BYTES - 19_900)), Outcome::VersionCreated { .. }));
     assert_eq!(versions(&shard).len(), MAX_SAVED_VERSIONS);
     write(&mut shard, "a");
@@ -291,7 +292,7 @@ proptest! {
                 prop_assert!(content(&shard, version) == made[&version], "version {version}");
             }
         }
-        // No archive remains that no version needs.
+        // Delete all versions and check that no archived data remains.
         numbers(&shard).into_iter().for_each(|version| drop(shard.run(delete_version("d", version))));
         sweep_all(&mut shard, 2);
         prop_assert_eq!(archive_chunks(&shard), 0);

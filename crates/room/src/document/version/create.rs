@@ -59,7 +59,8 @@ impl Apply for CreateVersion {
         known.retain(|(revision, _)| !versions_to_delete.contains(revision));
         let saved = known.iter().filter(|(_, version)| !version.automatic).count();
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
-        // Versions still over the limits were saved by users, so only users may delete them.
+        // Old automatic versions were already selected for deletion. Versions that users saved are never deleted
+        // automatically, so refuse the new version if a limit is still exceeded.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
             return Err(Refusal::VersionLimit.into());
         }

@@ -1,7 +1,8 @@
 //! Selects the automatic versions to delete: the older the versions, the fewer are kept.
 //!
-//! Time is divided into fixed slots, the same for all documents, and the newest version of each slot is kept. So a
-//! version kept yesterday is not replaced today by another version from the same hour.
+//! Time is divided into fixed intervals, the same for all documents, and the newest version of each interval is kept.
+//! The interval boundaries never move, so a version that was kept yesterday is not replaced today by another version
+//! from the same hour.
 
 use conclave_types::limits::{MAX_AUTOMATIC_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{Revision, Timestamp};
@@ -11,8 +12,8 @@ use super::VersionRecord;
 const HOUR: u64 = 60 * 60 * 1_000;
 const DAY: u64 = 24 * HOUR;
 
-/// Returns the slot width for versions of the given age. All versions of the last hour are kept, and the oldest slots
-/// never expire.
+/// Returns the length of the time interval in which only one version of the given age is kept. All versions of the last
+/// hour are kept. No version is deleted for its age alone.
 fn slot_ms(age_ms: u64) -> u64 {
     let slots = [(HOUR, 1), (DAY, HOUR), (30 * DAY, DAY)];
     slots.into_iter().find(|(age, _)| age_ms <= *age).map_or(30 * DAY, |(_, slot)| slot)

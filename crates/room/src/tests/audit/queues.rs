@@ -25,7 +25,7 @@ pub(super) struct QueueTables {
     items: BTreeMap<u64, Item>,
     packs: BTreeMap<u64, Pack>,
     bodies: BTreeMap<u64, Bodies>,
-    /// Packed items that were never delivered.
+    /// Never-delivered items that are stored several to a record (in packs).
     fresh: BTreeSet<u64>,
     ready: BTreeMap<u64, (Vec<u8>, DeliveryHistory)>,
     in_flight: BTreeMap<u64, InFlight>,
@@ -106,7 +106,7 @@ impl QueueTables {
         self.audit_timers(header, clock);
     }
 
-    /// Adds packed items to the maps as if each were stored individually.
+    /// Adds the items that share a record (a pack) to the maps, as if each were stored individually.
     fn unpack(&mut self) {
         assert_eq!(numbers(&self.packs), numbers(&self.bodies), "packs without bodies, or bodies without a pack");
         for (first, pack) in std::mem::take(&mut self.packs) {
@@ -159,7 +159,8 @@ impl QueueTables {
         for (number, item) in &self.items {
             match (item.expires, self.expiries.get(number)) {
                 (Some(expires), Some(indexed)) => assert_eq!(expires, *indexed),
-                // A leased item that expired has no expiry key. The item is deleted when its delivery ends.
+                // Only a leased item may lack its expiry key: the key is removed when the time to live ends, but the
+                // item stays until its delivery ends.
                 (Some(_), None) => assert!(self.in_flight.contains_key(number), "nobody ends the life of {number}"),
                 (None, indexed) => assert_eq!(indexed, None),
             }
@@ -247,7 +248,8 @@ impl QueueTables {
         assert_eq!(forget_at, self.to_forget, "messages are remembered just as long as it says");
     }
 
-    /// Checks that every deadline has a timer that fires soon after it and whose scan does not skip it.
+    /// Checks that a timer fires soon after each deadline. Also checks that the timer is not so late that its index
+    /// scan would start after that deadline.
     fn audit_timers(&self, header: &QueueHeader, clock: Timestamp) {
         let delayed = self.delayed.values().map(|(due, _)| *due).min();
         let leases = self.in_flight.values().map(|in_flight| in_flight.deadline.plus_ms(1)).min();

@@ -214,7 +214,8 @@ fn lease_that_hits_its_limit_of_expired_items_wakes_consumers_to_retry() {
 #[test]
 fn lease_reads_only_the_items_it_delivers() {
     let mut shard = Shard::with_room();
-    // With priority 0, the item would be stored in a pack and have no record to delete.
+    // Give every item a priority, so that each has its own record. The test deletes the record of `low` to prove that
+    // the lease does not read it.
     shard.run(send_each(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
     let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
     assert!(crate::TableReads::get(&shard.tables, &low).unwrap().is_some(), "the item has its own record");

@@ -37,7 +37,8 @@ pub struct Item {
     pub dead: Option<DeadLetter>,
     pub place: Place,
     pub attempts: u32,
-    /// Deliveries that do not count as attempts: released ones and shared losses.
+    /// Number of deliveries that do not count as attempts: the consumer returned the item unprocessed, or crashed while
+    /// it held several items.
     pub released: u32,
     pub send_time: u64,
     pub failures: Vec<Failure>,
@@ -64,14 +65,14 @@ impl Item {
         self.expires.is_some_and(|expires| expires <= now)
     }
 
-    /// Returns whether the last delivery ended with the loss of its consumer.
+    /// True if the consumer crashed or disconnected during the last delivery.
     pub fn is_suspect(&self) -> bool {
         self.failures
             .last()
             .is_some_and(|last| [FailureKind::ConsumerLost, FailureKind::SharedLoss].contains(&last.kind))
     }
 
-    /// Returns how long a suspect item waits for an idle consumer.
+    /// Returns how long an item that may have crashed its consumer waits for an idle consumer.
     pub fn isolation_ms(&self) -> u64 {
         let together = self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss);
         together.fold(10_000, |wait, _| 2 * wait)
@@ -107,7 +108,7 @@ impl Queue {
         order.into_iter().map(|(_, number)| number).collect()
     }
 
-    /// Suspects in the order of delivery.
+    /// Returns the items that are suspected of crashing a consumer, in delivery order.
     pub fn isolated(&self) -> Vec<u64> {
         let mut order: Vec<u64> = self.suspects.iter().copied().collect();
         order.sort_by_key(|number| (Reverse(self.items[number].priority), *number));
@@ -143,8 +144,8 @@ impl Queue {
         all.filter(|end| *end >= now).collect()
     }
 
-    /// Returns the items with expired leases, and how their deliveries fail. Two leases of one consumer are a shared loss if
-    /// their deadlines are at most half of the shorter lease apart.
+    /// Returns the items with expired leases, and how their deliveries fail. Two leases of one consumer are attributed
+    /// to the same crash if their deadlines are at most half of the shorter lease apart.
     pub fn ended_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
         let mut ended = BTreeMap::new();
         for (number, item, consumer) in self.leased() {
@@ -182,7 +183,8 @@ impl Queue {
         bound > 0 && self.leased().filter(|(_, _, by)| *by == consumer).count() >= bound
     }
 
-    /// Returns whether a stream or a receive call of this consumer may receive a suspect.
+    /// True if a stream or a receive call of this consumer may receive an item that is suspected of crashing a
+    /// consumer.
     pub fn may_receive_suspect(&self, consumer: &str, is_stream: bool) -> bool {
         let is_suspect = |item: &Item| matches!(item.place, Place::Leased { is_suspect: true, .. });
         !self.leased().any(|(_, item, by)| by == consumer && (is_stream || is_suspect(item)))
@@ -221,7 +223,8 @@ impl Queue {
         }
     }
 
-    /// Delays an item, isolates it if it is a suspect, or makes it ready.
+    /// Requeues an item, with a delay if `wait` is not 0. Without a delay the item becomes ready, or is isolated if it
+    /// may have crashed its consumer.
     pub fn wait_again(&mut self, number: u64, wait: u64, now: u64) {
         let item = self.items.get_mut(&number).unwrap();
         item.place = match wait {
@@ -234,7 +237,8 @@ impl Queue {
         };
     }
 
-    /// Takes the next suspect, unless a ready item has a higher priority. Removes expired suspects.
+    /// Takes the next item that is suspected of crashing a consumer, unless a ready item has a higher priority. Removes
+    /// suspected items that have expired.
     pub fn next_suspect(&mut self, now: u64, expired: &mut Vec<Bytes>) -> Option<u64> {
         loop {
             let number = *self.isolated().first()?;

@@ -31,7 +31,7 @@ fn leases_of_one_consumer_that_expire_together_are_a_shared_loss() {
     (0..3).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
     shard.run(lease_for("another", 1, 0));
     shard.wait(30_001);
-    // The first command expires only the leases of items 1 and 2.
+    // The work limit of 3 lets the first `Advance` expire only the leases of items 1 and 2.
     assert_eq!(shard.run(advance(3)), Outcome::Advanced { more: true });
     audit(&shard.tables);
     shard.advance();
@@ -135,11 +135,11 @@ fn crash_is_recognised_after_the_worker_restarted_and_lost_another_lease() {
     assert_eq!(received_by_thread(&mut shard), [(1, 1)]);
     shard.wait(10_000);
     assert_eq!(received_by_thread(&mut shard), [(2, 1)]);
-    // The worker crashes and starts again.
+    // The worker crashes while it holds items 1 and 2. After its restart it receives two more items.
     shard.wait(19_000);
     assert_eq!(received_for(&mut shard, 5_000), [(3, 1)]);
     assert_eq!(received_for(&mut shard, HOUR_MS), [(4, 1)]);
-    // The leases end after 30, 34 and 40 seconds: items 1, 3 and 2.
+    // Let the leases expire one by one: item 1 after 30 seconds, item 3 after 34 and item 2 after 40.
     for wait in [1_001, 4_000, 6_000] {
         shard.wait(wait);
         shard.advance();
@@ -197,7 +197,8 @@ fn receive_calls_of_one_consumer_hold_one_suspect_at_a_time() {
 
 #[test]
 fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
-    // An unreported crash is detected 30 seconds later, when item 2 is no longer isolated.
+    // Test the crash both reported by the host and unreported. An unreported crash is noticed only when the leases
+    // expire after 30 seconds. By then the isolation of item 2 has ended, so that item is ready instead of delayed.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
         let mut shard = lost_by_threads(attempts(1), 2);
         shard.run(send(&["new"]));
