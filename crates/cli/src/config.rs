@@ -70,7 +70,7 @@ pub struct ClusterConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftTimings {
     pub heartbeat: Duration,
-    /// Shorter than `election_max`; at least twice `heartbeat`.
+    /// Minimum election timeout. Must be shorter than `election_max` and at least twice `heartbeat`.
     pub election_min: Duration,
     pub election_max: Duration,
 }
@@ -94,7 +94,7 @@ pub struct LogBounds {
 }
 
 impl LogBounds {
-    /// Default values of the options.
+    /// Default log limits, used unless options override them.
     pub const DEFAULT: LogBounds = LogBounds { compact_after_entries: 50_000, keep_entries: 10_000 };
 }
 
@@ -103,7 +103,7 @@ impl LogBounds {
 pub enum Bootstrap {
     /// Creates a new cluster from these hosts, which include this host.
     Found { hosts: Vec<Address> },
-    /// Joins the cluster of any of these hosts.
+    /// Joins an existing cluster by contacting any of these hosts.
     Join { through: Vec<Address> },
     /// The host already belongs to the cluster recorded in its data folder.
     Known,
@@ -204,7 +204,8 @@ pub fn read_token_file(path: &str) -> Result<ClusterToken, ConfigError> {
     parse::token_file(path).map_err(invalid)
 }
 
-/// Returns the listen address and the `insecure` option, which a non-loopback address requires.
+/// Returns the listen address and the value of the `insecure` option. Fails if the address is not loopback and
+/// `insecure` is off.
 fn listener(
     layers: &Layers,
     listen: &'static options::Spec,
@@ -237,8 +238,8 @@ fn bootstrap(layers: &Layers) -> Result<Bootstrap, ConfigError> {
     }
 }
 
-/// Checks that the host advertises an address that others can connect to, and that a founding host is listed in
-/// `initial_hosts` under that address.
+/// Checks that the host advertises an address that other nodes can connect to. A host that creates a new cluster must
+/// also be listed in `initial_hosts` under that address.
 fn check_reachable(listen: &Address, advertise: Option<&Address>, bootstrap: &Bootstrap) -> Result<(), ConfigError> {
     if advertise.is_none() && listen.is_unspecified() {
         return Err(ConfigError::Missing {

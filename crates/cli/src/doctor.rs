@@ -74,7 +74,8 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
         Bootstrap::Found { hosts } => (addresses(hosts, own), Need::NoHosts),
-        // Only a new host must reach a peer. A host that has already joined is contacted by the others.
+        // A joining host must reach an existing host only on its first start. After it has joined, the other hosts
+        // contact it.
         Bootstrap::Join { through } if known.is_none() => (addresses(through, own), Need::AtLeastOneHost),
         Bootstrap::Join { through } => (addresses(through, own), Need::NoHosts),
         Bootstrap::Known => (known.unwrap_or_default(), Need::NoHosts),
@@ -103,7 +104,7 @@ fn loaded() -> Finding {
 
 async fn on_disk(data: &Path) -> Vec<Finding> {
     let folder = disk::existing(data).to_owned();
-    // The measurement blocks on several dozen disk syncs.
+    // Use a blocking thread, because measuring the disk waits for several dozen syncs.
     let readings = tokio::task::spawn_blocking(move || (disk::space(&folder), disk::median_sync(&folder))).await;
     match readings {
         Ok((space, sync)) => vec![disk::check_space(&space), disk::check_sync(&sync)],

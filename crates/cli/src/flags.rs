@@ -97,7 +97,7 @@ pub struct DevFlags {
     /// First project of a new cluster
     #[arg(long, default_value = "default")]
     pub project: String,
-    /// Log level or filter. Raft logs warnings at startup until all hosts are up
+    /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
     #[arg(long, default_value = "warn,openraft=error")]
     pub log: String,
 }

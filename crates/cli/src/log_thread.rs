@@ -1,7 +1,8 @@
-//! Runs the log writer and the log syncer, which both block in the storage engine, on one dedicated thread.
+//! Runs the Raft log writer and the log syncer on one dedicated thread, because both block in the storage engine.
 //!
-//! The two take turns. A second thread could write new batches during a sync, but those would still wait for the next
-//! sync, and waking that thread would add latency to every isolated write.
+//! The thread alternates between writing and syncing. A second thread could write new batches during a sync, but those
+//! batches would still wait for the next sync. Waking the second thread would also add latency to every write that
+//! arrives alone.
 
 use std::process;
 use std::sync::Arc;
@@ -77,7 +78,8 @@ fn should_continue(step: Step) -> Result<bool, EngineError> {
 fn spawn(run: impl FnOnce() -> Result<(), EngineError> + Send + 'static) -> JoinHandle<()> {
     let run = move || {
         if let Err(reason) = run() {
-            // The state on disk is unknown, so continuing could acknowledge writes that were lost.
+            // Abort, because the state on disk is unknown after a storage error. Continuing could acknowledge writes
+            // that were lost.
             error!(%reason, "the store failed: the process stops");
             process::abort();
         }

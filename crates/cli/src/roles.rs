@@ -33,7 +33,8 @@ fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telem
 }
 
 /// Returns a future that completes on SIGTERM or SIGINT. The handlers are installed immediately, before the future is
-/// awaited, because PID 1 in a container does not receive signals that it has no handler for.
+/// awaited. Otherwise an early signal could be lost, because PID 1 in a container does not receive signals that it has
+/// no handler for.
 pub(crate) fn shutdown_signal() -> impl Future<Output = Result<()>> {
     let signals = [SignalKind::terminate(), SignalKind::interrupt()].map(signal);
     async move {

@@ -25,7 +25,7 @@ use crate::start_times::{StartTimes, start_times};
 
 pub type Sources = Arc<Mutex<Vec<(Identity, Arc<dyn Source>)>>>;
 
-/// The task that exports. It ends when this is dropped.
+/// Handle of the task that exports metrics. Dropping the handle aborts the task.
 pub struct Exporter {
     pub sources: Sources,
     stop: CancellationToken,
@@ -63,7 +63,7 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut client = MetricsServiceClient::new(route.channel);
     let mut reached = true;
-    // Start times that the collector knows, by the index of their source.
+    // Counter start times that were sent in the last successful export, with one element per metric source.
     let mut taken = Vec::new();
     loop {
         let last = tokio::select! {
@@ -78,7 +78,7 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
             Ok(Err(status)) => Some(reason(&status)),
             Err(_) => Some("it took too long".to_owned()),
         };
-        // Log only when the state changes, because a collector may be down for days.
+        // Log only when exports start to fail or recover, because a collector may be down for days.
         match &failure {
             Some(reason) if reached => {
                 warn!(%reason, "metrics export failed; retrying without further warnings")
@@ -106,8 +106,8 @@ fn reason(status: &Status) -> String {
     cause.map_or_else(|| said.to_owned(), |cause| format!("{said}: {cause}"))
 }
 
-/// Reads the metrics of all sources, and returns them with the start times of their persistent counters. `taken` holds
-/// the start times of the last successful export.
+/// Reads the metrics of all sources. Also returns the start times of the counters that persist across restarts. `taken`
+/// holds the start times that the last successful export sent.
 fn gather(
     sources: &Sources,
     start: SystemTime,
@@ -119,7 +119,7 @@ fn gather(
     let read = |(index, (identity, source)): (usize, &(Identity, Arc<dyn Source>))| {
         let figures = Figures::of(&**source);
         let now = SystemTime::now();
-        // Sources are only ever added, so each keeps its index.
+        // `index` refers to the same source as in the last export, because sources are never removed.
         let persistent = start_times(&figures, taken.get(index).unwrap_or(&none), now);
         (otlp::metrics(identity, &figures, Times { start, persistent: &persistent, now }), persistent)
     };

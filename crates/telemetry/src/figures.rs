@@ -67,7 +67,7 @@ impl Figures {
     ///
     /// # Panics
     ///
-    /// If the labels or the kind do not match the registry, since that would mislead every reader of the metric.
+    /// If the labels or the kind of value do not match the metric's definition in the registry.
     pub fn put(&mut self, metric: &'static Metric, labels: &[LabelValue], figure: Figure) {
         let known = metric.labels.iter();
         let fits = known.len() == labels.len() && known.zip(labels).all(|(label, value)| label.values.allow(*value));

@@ -1,8 +1,8 @@
 //! Counters and histograms that are updated on the hot path. An update costs one or two atomic additions and never
 //! blocks.
 //!
-//! Values that are known anyway, such as the number of replicas, need no instrument: their owner reports them on
-//! request, as a [`Source`](crate::Source).
+//! A value that a component already tracks, such as the number of replicas, needs no counter here. The component
+//! reports it on request by implementing [`Source`](crate::Source).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

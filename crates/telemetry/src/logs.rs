@@ -15,7 +15,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::settings::LogFormat;
 
-/// Writes events in either format.
+/// Formats log events as text or as JSON.
 pub enum Lines {
     Text(Format<Full>),
     Json,

@@ -21,7 +21,7 @@ pub enum Kind {
     /// A monotonic counter that is restored from the store, so it continues across restarts.
     PersistentCounter,
     Gauge,
-    /// A histogram with these upper bucket bounds, in the integer unit given by [`Unit::parts`].
+    /// A histogram with these upper bucket bounds. The bounds are integers, such as nanoseconds; see [`Unit::parts`].
     Histogram(&'static [u64]),
 }
 
@@ -29,7 +29,7 @@ pub enum Kind {
 pub enum Unit {
     Seconds,
     Bytes,
-    /// A count of the named thing, given in the singular.
+    /// A number of things. The string names the thing in the singular.
     Count(&'static str),
 }
 
@@ -39,13 +39,14 @@ pub struct Label {
     pub values: Values,
 }
 
-/// The allowed values of a label. Never names that clients choose, because each value creates a time series.
+/// The allowed values of a label. They never include names that clients choose, because each distinct value creates a
+/// time series.
 #[derive(Debug)]
 pub enum Values {
-    /// Numbers from 0 to below this bound.
+    /// Integers from 0 up to this bound, exclusive.
     Below(u32),
     OneOf(&'static [&'static str]),
-    /// Methods of the API, as `QueueService/SendItems`.
+    /// Names of the API methods, such as `QueueService/SendItems`.
     Methods,
 }
 
@@ -99,7 +100,8 @@ impl Unit {
         }
     }
 
-    /// Returns the scale of the integers that histograms record, such as nanoseconds per second.
+    /// Returns how many recorded integers make one of this unit. For seconds this is one billion, because histograms
+    /// record nanoseconds.
     pub fn parts(self) -> u64 {
         match self {
             Unit::Seconds => 1_000_000_000,
@@ -119,7 +121,8 @@ impl Values {
     }
 }
 
-/// The value of a label. Names are static strings, so clients cannot create new time series.
+/// The value of a label. Text values must be static strings, so a name chosen by a client can never become a label
+/// value and create a time series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LabelValue {
     Number(u32),

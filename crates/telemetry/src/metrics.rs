@@ -8,7 +8,7 @@ use crate::metric::Kind::{Counter, Gauge, Histogram, PersistentCounter};
 use crate::metric::Unit::{Bytes, Count, Seconds};
 use crate::metric::{Label, Metric, Values};
 
-/// Metrics that one role shows.
+/// A titled group of related metrics, exposed by one kind of process.
 pub struct Section {
     pub title: &'static str,
     pub metrics: &'static [&'static Metric],
@@ -30,7 +30,7 @@ macro_rules! section {
     };
 }
 
-/// Every section, in the order of the reference.
+/// All sections, in the order in which `docs/telemetry.md` lists them.
 pub static SECTIONS: [&Section; 6] = [&REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &PROCESS];
 
 /// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
@@ -61,7 +61,8 @@ pub const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-/// Bucket bounds for durations, in nanoseconds: from a sync on a fast disk to a call that waits for an election.
+/// Bucket bounds for durations, in nanoseconds. The smallest fits a sync on a fast disk, and the largest fits a call
+/// that waits for an election.
 const TIMES: &[u64] = &[
     250_000,
     500_000,
@@ -243,7 +244,7 @@ pub static PROCESS_START: Metric = Metric {
     meaning: "When the process started, since 1970.",
 };
 
-/// Every metric, in the order of the reference.
+/// Returns all metrics, in the order in which `docs/telemetry.md` lists them.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
     SECTIONS.iter().flat_map(|section| section.metrics).copied()
 }

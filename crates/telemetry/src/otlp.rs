@@ -17,7 +17,7 @@ use crate::metric::{self, Kind, LabelValue};
 use crate::settings::Identity;
 use crate::start_times::StartTimes;
 
-/// The start times of counters, and the time at which they were read.
+/// Timestamps for OTLP data points: when each counter started, and when the values were read.
 #[derive(Debug, Clone, Copy)]
 pub struct Times<'a> {
     /// Start time of all series except the persistent counters.

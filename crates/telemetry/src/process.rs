@@ -10,7 +10,7 @@ use crate::metrics;
 
 /// Adds the metric values of this process.
 pub fn read(figures: &mut Figures) {
-    // Skip any value that cannot be read, so that the rest of the page is still served.
+    // Skip any value that cannot be read, so that the other metrics are still reported.
     if let Some(stat) = fs::read_to_string("/proc/self/stat").ok().as_deref().and_then(Stat::parse) {
         let ticks = clock_ticks_per_second() as f64;
         figures.put(&metrics::PROCESS_CPU, &[], Figure::Real(stat.cpu_ticks as f64 / ticks));
@@ -22,7 +22,7 @@ pub fn read(figures: &mut Figures) {
         }
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        // Exclude the descriptor that is open for listing them.
+        // Subtract the file descriptor that `read_dir` itself has open.
         figures.set(&metrics::PROCESS_FILES, open.count().saturating_sub(1) as u64);
     }
     if let Some(most) = getrlimit(Resource::Nofile).current {
@@ -45,7 +45,7 @@ impl Stat {
         // The second field is the program's name in parentheses, which may contain any character.
         let (_, rest) = text.rsplit_once(')')?;
         let fields: Vec<&str> = rest.split_whitespace().collect();
-        // The man page numbers the fields from 1, and `rest` begins with the third.
+        // `number` is the field's number in the proc(5) man page, which counts from 1. `rest` begins with field 3.
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         Some(Stat {
             cpu_ticks: field(14)? + field(15)?,

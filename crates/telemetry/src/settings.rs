@@ -19,8 +19,8 @@ pub struct Settings {
     pub traces: Option<Collector>,
     /// Collector for metrics. `None` disables their export.
     pub metrics: Option<Collector>,
-    /// Sampling ratio, 0 to 1, for traces that begin here. A trace begun by a caller follows the caller's sampling
-    /// decision.
+    /// Fraction, 0 to 1, of calls for which this process starts a trace. A trace that a caller started follows the
+    /// caller's sampling decision.
     pub sampled: f64,
     /// Interval between exports of metrics. Default 60 s.
     pub metric_interval: Duration,
@@ -54,7 +54,7 @@ pub enum LogFormat {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Collector {
     pub address: http::Uri,
-    /// Sent with every export, for example the collector's key.
+    /// Headers to send with every export, for example the collector's API key.
     pub headers: http::HeaderMap,
     /// Timeout of one export. Default 10 s.
     pub timeout: Duration,

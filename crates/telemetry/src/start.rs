@@ -27,7 +27,8 @@ use crate::trace::{self, RootSampler};
 /// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// Log target that prints each WebSocket frame at trace level. Some frames contain editors' tokens.
+/// Log target of the WebSocket library, which logs every frame at trace level. Some frames contain the access tokens of
+/// Yjs editors.
 const FRAMES: &str = "tungstenite";
 
 /// Log target that logs every heartbeat and every purged entry at `info` level.
@@ -70,10 +71,11 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
         .event_format(Lines::from(settings.log_format))
         .with_writer(std::io::stderr)
         .with_ansi(false)
-        // Internal errors would be printed to the same failing stderr, and that would panic.
+        // Do not report failures to write a log line. The report would go to the same broken stderr and cause a panic.
         .log_internal_errors(false)
         .with_filter(wanted(&settings.log)?.and(everything_else()));
-    // Use a list, because an absent `Option` layer would enable every span.
+    // Collect the layers in a `Vec` instead of making the export layer an `Option`. With `tracing_subscriber`, a `None`
+    // layer would enable every span.
     let layers: Vec<_> = spans.into_iter().chain([logs.boxed()]).collect();
     tracing_subscriber::registry().with(layers).try_init()?;
     for ignored in &settings.ignored {
@@ -105,7 +107,8 @@ impl Telemetry {
     pub async fn finish(self) {
         let traces = async {
             if let Some(provider) = self.traces {
-                // The shutdown blocks, and needs the runtime to stay free to do the sending.
+                // Run the shutdown on a separate thread. It blocks until the last spans are sent, and the async runtime
+                // must stay free to send them.
                 let ended = tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(FLUSH_WITHIN)).await;
                 if !matches!(ended, Ok(Ok(()))) {
                     warn!("the last traces could not be sent");
@@ -133,7 +136,8 @@ fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, Expo
     let attributes = identity.pairs().map(|(key, value)| KeyValue::new(key.to_owned(), value.to_owned()));
     let provider = SdkTracerProvider::builder()
         .with_resource(Resource::builder_empty().with_attributes(attributes).build())
-        // No sampling is needed here: the layer's filter never creates unsampled spans.
+        // Export every span that arrives here. `spans_to_export` has already done the sampling, before the spans were
+        // created.
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_batch_exporter(exporter);
     Ok(provider.build())
@@ -149,8 +153,9 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
     Ok(wanted.add_directive(format!("{TALKATIVE}=warn").parse()?))
 }
 
-/// Returns the filter for exported spans: only Conclave's own, and only the fraction `part` of root spans. Both filters
-/// set a maximum level hint, because otherwise every log statement of any level would be evaluated.
+/// Returns the filter that selects spans for export. It passes only Conclave's own spans, and only the fraction `part`
+/// of root spans. This filter and the log filter each declare a maximum level. Without that hint, `tracing` would
+/// evaluate every log statement of any level.
 fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     let chooser = RootSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
@@ -166,7 +171,8 @@ fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     .with_max_level_hint(LevelFilter::INFO)
 }
 
-/// Returns a log filter that excludes exported spans and the trace-level output of [`FRAMES`].
+/// Returns the filter for log output. It excludes the spans that are meant for export, and the WebSocket frames that
+/// [`FRAMES`] logs at trace level.
 fn everything_else() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;

@@ -28,11 +28,12 @@ use crate::metrics::CODES;
 
 /// The `tracing` target of exported spans.
 pub(crate) const TARGET: &str = "conclave_trace";
-/// The `tracing` target of root spans, of which only a sampled fraction is created.
+/// The `tracing` target of root spans. Only a sampled fraction of these spans is created.
 pub(crate) const BEGINNING: &str = "conclave_trace_beginning";
 
-/// Creates the span of a call, with the attributes of OpenTelemetry's RPC conventions (stable since their version
-/// 1.45). The last three `rpc.` attributes are older, and are kept for existing queries.
+/// Creates the span of a call, with the attributes of OpenTelemetry's RPC conventions (stable since version 1.45 of the
+/// conventions). The last three `rpc.` attributes come from older conventions and are kept so that existing queries
+/// still work.
 ///
 /// This is a macro because a span's target must be a compile-time constant.
 macro_rules! call {
@@ -61,7 +62,7 @@ macro_rules! call {
 /// A carrier of trace context: the headers of a call or of a queue item.
 pub trait Headers {
     fn value(&self, name: &str) -> Option<&str>;
-    /// All values of a header that holds a list, as one list. Empty if there is none.
+    /// Returns all values of the header `name`, joined by commas. Empty if the header is missing.
     fn list(&self, name: &str) -> String;
     fn set(&mut self, name: &str, value: String);
 }
@@ -144,9 +145,11 @@ pub fn inject(span: &Span, headers: &mut impl Headers) {
     }
 }
 
-/// Traces writes through their stages on a host: waiting for a log entry (`queue`), replication (`commit`) and `apply`.
-/// Clones share the same writes, and the last stage ends when the last clone is dropped. Without sampled writes it is
-/// empty and costs nothing.
+/// Traces a set of writes through their stages on a host. The stages are `queue` (waiting for a log entry), `commit`
+/// (replication) and `apply`.
+///
+/// Clones refer to the same writes. The span of the last stage ends when the last clone is dropped. If none of the
+/// writes is sampled, a `Passage` is empty and costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Passage(Option<Arc<Writes>>);
 
@@ -159,12 +162,12 @@ struct Write {
 }
 
 impl Passage {
-    /// Starts tracing the write of the current span's call.
+    /// Starts tracing a write, with the current span as the span of its call.
     pub fn of_current() -> Passage {
         Passage::of(Span::current())
     }
 
-    /// Starts tracing the write of `call`, in the `queue` stage.
+    /// Starts tracing a write by opening its `queue` stage as a child of the span `call`.
     pub fn of(call: Span) -> Passage {
         // Ignore spans that other libraries create for their logging.
         if call.is_disabled() || !call.metadata().is_some_and(|metadata| is_ours(metadata.target())) {
@@ -175,7 +178,7 @@ impl Passage {
     }
 }
 
-/// Merges the traced writes that share a log entry. The inputs are left empty.
+/// Merges the traced writes of one log entry into one `Passage`. The merged passages are left empty.
 impl FromIterator<Passage> for Passage {
     fn from_iter<T: IntoIterator<Item = Passage>>(passages: T) -> Self {
         let writes = passages.into_iter().filter_map(|passage| passage.0);
@@ -184,12 +187,13 @@ impl FromIterator<Passage> for Passage {
     }
 }
 
-/// Proposed log entries that contain traced writes, so that apply can find their spans.
+/// Proposed log entries that contain traced writes. When an entry is applied, its spans are looked up here.
 #[derive(Debug, Default)]
 pub struct Entries {
-    /// Identified by the address of their payload, which cannot be reused while it is held here.
+    /// Payload and traced writes of each entry. An entry is looked up by the memory address of its payload. Holding the
+    /// payload here keeps that address from being reused.
     entries: Mutex<Vec<(Bytes, Weak<Writes>)>>,
-    /// Length of `entries`, so that apply can skip the lock when there are none.
+    /// Length of `entries`. Applying an entry reads it to skip the lock when nothing is traced.
     count: AtomicUsize,
 }
 
@@ -222,7 +226,7 @@ impl Entries {
     }
 }
 
-/// Ends the stage that the writes are in and begins the next.
+/// Ends the current stage span of each write, and starts the stage `name`.
 fn enter(writes: &Writes, name: &str) {
     for write in &mut *writes.lock() {
         write.stage = Span::none();
@@ -235,7 +239,7 @@ fn stage(call: &Span, name: &str) -> Span {
 }
 
 fn belonging_to(caller: Context, span: Span) -> Span {
-    // This fails only if trace export is off, and then the parent does not matter.
+    // Setting the parent fails only if trace export is off, and then the parent does not matter.
     let _ = span.set_parent(caller);
     span
 }
@@ -251,7 +255,7 @@ pub(crate) fn is_ours(target: &str) -> bool {
     [TARGET, BEGINNING].contains(&target)
 }
 
-/// Samples new traces: selects a fixed fraction of calls, spread pseudo-randomly.
+/// Decides which calls start a new trace. Selects a fixed fraction of the calls, spread pseudo-randomly.
 #[derive(Debug)]
 pub(crate) struct RootSampler {
     seen: AtomicU64,
@@ -275,7 +279,7 @@ fn is_sampled_context(caller: &Context) -> bool {
     caller.span().span_context().is_sampled()
 }
 
-/// The context in a caller's headers.
+/// The trace context headers that a caller sent.
 struct Incoming<'a> {
     traceparent: &'a str,
     tracestate: String,
@@ -291,7 +295,7 @@ impl Extractor for Incoming<'_> {
     }
 
     fn keys(&self) -> Vec<&str> {
-        // Only propagators with dynamic header names call this.
+        // The W3C propagator never calls this; only propagators with dynamic header names do.
         Vec::new()
     }
 }

@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout};
 
 /// Number of traced calls: enough to overflow any span queue.
 const CALLS: usize = 20_000;
-/// Time limit of the test, shorter than the timeout of a single export.
+/// Time limit of the test. It is shorter than the timeout of one export, so the test fails if anything waits for the
+/// collector.
 const SOON: Duration = Duration::from_secs(9);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

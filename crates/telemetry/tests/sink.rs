@@ -170,7 +170,7 @@ async fn collector_receives_one_trace_per_write_and_each_sources_metrics() {
 /// Checks the trace's spans and the parent of each.
 fn check_trace(spans: &[Span]) {
     let ours: Vec<&Span> = spans.iter().filter(|span| hex(&span.trace_id) == TRACE).collect();
-    // Only the host notes the room.
+    // Tell host spans from gateway spans by the room attribute, which only the host sets.
     let role = |span: &Span| match span.attributes.iter().any(|attribute| attribute.key == "conclave.room") {
         true => "host",
         false => "edge",

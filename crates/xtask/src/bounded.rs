@@ -13,7 +13,8 @@ use anyhow::{Context, Result};
 
 use crate::leash;
 
-/// Time for which output is still read after the process has exited. Only a stray descendant can keep the pipe open.
+/// Time for which output is still read after the process has exited. The limit matters only if a leftover child process
+/// keeps the pipe open.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,8 +105,8 @@ fn kill_tree(root: u32) {
 pub fn kill_own_group() {
     let own = std::process::id();
     let group = format!("-{own}");
-    // Kill this process first, so that it does not report the others' exits. Kill the group last, because the `kill`
-    // command belongs to it.
+    // The order matters. This process is killed first, so that it does not report the exits of its descendants. The
+    // process group is killed last, because the `kill` command itself runs in that group.
     kill(tree(own).iter().map(u32::to_string).chain([group]));
 }
 

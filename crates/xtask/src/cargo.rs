@@ -33,14 +33,15 @@ pub const SUITES: &str = "conclave-tests";
 /// that the simulation can replace.
 const SIMULATION_FLAGS: &str = "--cfg tokio_unstable --cfg getrandom_backend=\"linux_getrandom\"";
 
-/// Environment variable to set when compiling takes longer than running. Workspace crates then get little or no
-/// optimisation and no debug information. Third-party crates are unaffected, so they need no rebuild.
+/// Environment variable that speeds up compilation, for when compiling takes longer than running. If it is set,
+/// workspace crates get little or no optimisation and no debug information. Third-party crates are unaffected, so they
+/// need no rebuild.
 const QUICK_BUILD: &str = "CONCLAVE_QUICK_BUILD";
-/// Crates that mostly wait for the processes they start. A quick build does not optimise them.
+/// Crates that mostly wait for the processes they start. They are not optimised when [`QUICK_BUILD`] is set.
 const WAITING: [&str; 5] = ["conclave-bench", "conclave-cli", "conclave-fuzz", "conclave-testkit", SUITES];
 
-/// Returns the cargo options for a quick build of `profile`, if one is requested. They name each workspace crate,
-/// because a profile-wide setting would also apply to third-party crates.
+/// Returns the cargo options that lower the optimisation of `profile`, or none unless [`QUICK_BUILD`] is set. The
+/// options name each workspace crate, because a profile-wide setting would also apply to third-party crates.
 fn quick_build(profile: &str) -> Vec<String> {
     let crates = layering::names().filter(|_| std::env::var_os(QUICK_BUILD).is_some());
     let settings = crates.flat_map(|name| {
@@ -57,7 +58,8 @@ pub enum Build {
     /// The `conclave` binary and all tests.
     Product,
     /// The `conclave` binary with crash points and injectable bugs. It is built at the same path as the normal binary;
-    /// see [`Cargo::set_aside`]. Only `faults` and its dependents differ, and cargo caches both variants.
+    /// see [`Cargo::set_aside`]. Only the `faults` crate and its dependents are compiled differently, and cargo caches
+    /// both variants.
     Faults,
 }
 
@@ -154,8 +156,8 @@ impl Cargo {
         command.args(SELECTION).arg("--locked");
         match build {
             Build::Product => command.args(["--bins", "--tests"]),
-            // Including any test target makes cargo unify third-party features as in the full build. Otherwise many
-            // third-party crates and their dependents would be built twice.
+            // Also build one small test. Cargo then enables the same features of third-party crates as in the build of
+            // all tests. With different features, many third-party crates and their dependents would be built twice.
             Build::Faults => {
                 command.args(["--bin", "conclave", "--test", SMALLEST_TEST, "--features", "conclave-cli/faults"])
             }
@@ -181,7 +183,7 @@ impl Cargo {
         self.target.with_file_name("simulation")
     }
 
-    /// Copies the fault-injection binary to its own name, before the normal build overwrites it.
+    /// Copies the fault-injection binary to `conclave-faults`, because the normal build overwrites the original file.
     pub fn set_aside(&self, faults: &Artifacts) -> Result<PathBuf> {
         let built = faults.binary("conclave").context("the build made no binary `conclave`")?;
         let (aside, next) = (built.with_file_name("conclave-faults"), built.with_file_name("conclave-faults.next"));
@@ -219,8 +221,8 @@ impl Cargo {
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
-        // Both checkouts' crates would use the same file names in the target directory. Setting a wrapper, even a
-        // no-op, makes cargo name the workspace crates' files differently.
+        // By default, the crates of both checkouts would overwrite each other's files in the target directory. Setting
+        // a compiler wrapper, even the no-op `env`, makes cargo choose different file names for workspace crates.
         command.env("RUSTC_WORKSPACE_WRAPPER", "env");
         let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
         self.remember()?;
@@ -252,7 +254,8 @@ impl Cargo {
 
     fn build(&self, what: &[&str]) -> Result<Artifacts> {
         let mut command = self.command("build");
-        // Always include a test target (see [`Build::Faults`]), so that all tasks share one variant of every crate.
+        // Always build one test too, so that cargo enables the same dependency features for all tasks and compiles each
+        // crate only once (see [`Build::Faults`]).
         command.args(SELECTION).args(["--test", SMALLEST_TEST]).args(what);
         let artifacts = Cargo::artifacts(command, &what.join(" "))?;
         self.remember()?;

@@ -1,11 +1,13 @@
 //! Adjusts source modification times so that several checkouts can share one target directory.
 //!
 //! Cargo identifies a workspace crate by its path within the workspace, and compares modification times. A source file
-//! that is older than another checkout's artifact would therefore wrongly count as built. A note in the target
-//! directory records which checkout built the artifacts, with the hash and modification time of each source. A file
-//! with the same hash gets the recorded time, so its artifacts are reused; every other file is marked as new.
+//! that is older than another checkout's artifact would therefore wrongly count as built.
 //!
-//! If a build bypassed these tasks, the note is out of date and all files are marked as new.
+//! A file named `checkout` in the target directory records which checkout built the artifacts, with the hash and
+//! modification time of each source. A source whose hash matches the record gets the recorded time, so its artifacts
+//! are reused. Every other source gets the current time, so cargo rebuilds it.
+//!
+//! If cargo was run without `cargo xtask`, the record is out of date, and all sources get the current time.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,7 +24,7 @@ const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 /// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
-/// Prepares the target directory for this checkout, if another checkout used it last.
+/// Adjusts the modification times of this checkout's sources, if another checkout used the target directory last.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
     let note = fs::read_to_string(target.join(NOTE)).unwrap_or_default();
     if note.lines().next() == Some(&root.display().to_string()) {
@@ -59,7 +61,8 @@ fn parse(note: &str) -> Known {
     note.lines().skip(1).filter_map(known).collect()
 }
 
-/// True if no workspace crate has been built since the note was written.
+/// True if the record of built sources in `target` is up to date: no workspace crate has been built since it was
+/// written.
 fn is_later_than_builds(target: &Path) -> bool {
     let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(noted) = modified(&target.join(NOTE)) else { return false };
@@ -70,7 +73,8 @@ fn is_later_than_builds(target: &Path) -> bool {
     files.all(|file| modified(&file).is_some_and(|built| built <= noted))
 }
 
-/// Lists all files in the source folders, of any type, because a crate may include any file.
+/// Lists all files in the source folders. Files of every type count, because a crate may embed any file at compile
+/// time.
 fn sources(root: &Path) -> Result<Vec<PathBuf>> {
     let (mut found, mut folders) = (Vec::new(), SOURCES.map(|folder| root.join(folder)).to_vec());
     while let Some(folder) = folders.pop() {

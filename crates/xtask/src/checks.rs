@@ -42,7 +42,8 @@ const CHECKS: [Check; 5] = [
 ];
 
 /// Cargo arguments for the tests that compare the API descriptor, the sample configuration and the metrics reference
-/// with the committed files. They use the common package selection, because another one would rebuild dependencies.
+/// with the committed files. They select the same packages as all other tasks, because a different selection would
+/// rebuild dependencies.
 const GOLDEN: [&str; 11] = [
     SELECTION[0],
     SELECTION[1],

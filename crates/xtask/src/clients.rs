@@ -18,14 +18,16 @@ use crate::bounded;
 pub const VARIABLE: &str = "CONCLAVE_CLIENTS";
 
 const FOLDER: &str = "tests/clients";
-/// Folder of the proto files. The scripts also read it, by a path relative to their own folder.
+/// Folder of the proto files. The clients' build scripts also read this folder, by a path relative to their own.
 const PROTOS: &str = "proto";
 const LANGUAGES: [&str; 4] = ["python", "node", "go", "java"];
-/// Script that checks for the language's tools and downloads packages. It is allowed to fail.
+/// Script that checks for the language's tools and downloads packages. If it fails, that language's test is skipped.
 const FETCH: &str = "fetch.sh";
-/// Script that compiles the client. It must succeed if the fetch did. Node has nothing to compile.
+/// Script that compiles the client. If it fails after [`FETCH`] succeeded, that language's test fails. Node has nothing
+/// to compile.
 const BUILD: &str = "build.sh";
-/// Marker files written when each script succeeds. The suite checks for the first.
+/// Marker file that is written when [`FETCH`] succeeds; [`BUILT`] is the same for [`BUILD`]. The `clients` suite checks
+/// for this file to tell missing tools from a failed build.
 const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
 /// Time limit per script. Each takes up to a minute without caches.

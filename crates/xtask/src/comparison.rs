@@ -53,7 +53,7 @@ impl Peer {
     }
 }
 
-/// Builds the comparison benchmark and execs it with the arguments of `bench`.
+/// Builds the comparison benchmark and replaces this process with it, passing on `arguments`.
 pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> {
     let brought = match peer {
         Peer::Nats => Some(("CONCLAVE_NATS_SERVER", nats_server(cargo)?)),
@@ -89,7 +89,8 @@ fn build(pin: &Path, server: &Path) -> Result<()> {
     let go = setup::find("go", &[GO_INSTALLED.into()]).context("there is no `go` on the path")?;
     println!("== building {}", server.display());
     std::fs::create_dir_all(server.parent().unwrap_or(server)).context("cannot make the folder of tools")?;
-    // `with_extension` would treat the last part of the version as the extension.
+    // Build under a temporary name. `with_extension` is unsuitable here, because it would replace the last part of the
+    // version number in the file name.
     let unfinished = server.with_file_name("nats-server.next");
     let mut command = Command::new(go);
     command.args(["build", "-mod=readonly", "-o"]).arg(&unfinished).arg(MODULE);

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::bounded;
 
-/// All benchmarks, starting with those that leave the machine's state unchanged.
+/// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
 const RUNS: [&str; 11] = [
     "all",
     "curves",

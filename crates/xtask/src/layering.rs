@@ -1,7 +1,7 @@
-//! Checks that dependencies point inwards, as ARCHITECTURE.md says they do.
+//! Checks that no crate depends on a later layer, as ARCHITECTURE.md requires.
 //!
-//! The rules are data ([`rules`]); the workspace is a small graph read from `cargo metadata` ([`graph`]). A new edge
-//! between crates is a decision: it needs a line in the table, and a reason in the commit that adds it.
+//! The rules are tables in [`rules`]. They are checked against the dependency graph from `cargo metadata` ([`graph`]).
+//! A new dependency between crates needs an entry in those tables, and a reason in the commit that adds it.
 
 mod graph;
 mod rules;
@@ -36,7 +36,7 @@ fn violations(graph: &Graph) -> Vec<String> {
                 found.push(format!("{member} is pure and must not reach {library}: {}", path.join(" -> ")));
             }
         }
-        // The tests of pure crates run before RocksDB is built.
+        // Pure crates must not need RocksDB even as a dev-dependency, because their tests run before RocksDB is built.
         if let Some(path) = graph.path(member, STORE, &[Kind::Normal, Kind::Development]) {
             found.push(format!("the tests of {member} must not reach {STORE}: {}", path.join(" -> ")));
         }
@@ -68,7 +68,7 @@ fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
         .collect()
 }
 
-/// Reports direct dependencies on libraries that only their wrapper crate may use.
+/// Reports direct dependencies of `member` on libraries that [`OWNED`] reserves for other crates.
 fn foreign_libraries(graph: &Graph, member: &str) -> Vec<String> {
     let owners = |library: &str| OWNED.iter().find(|(owned, _)| *owned == library).map(|(_, owners)| *owners);
     graph

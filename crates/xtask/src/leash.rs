@@ -1,9 +1,9 @@
-//! Runs a program under a watchdog that kills it when the calling task ends for any reason.
+//! Runs a program under a watchdog that kills it when the calling xtask process ends for any reason.
 //!
-//! Ctrl-C ends a task before it can kill anything. The program is therefore started by a second process of this
-//! executable, the watchdog or "leash". It has its own process group, which the terminal does not interrupt, and reads
-//! from a pipe that the task holds open. When the pipe closes, it kills the program and all its descendants, including
-//! stopped processes and those in other process groups.
+//! Ctrl-C ends xtask before it can kill its children. The program is therefore started by a second process of this
+//! executable, the watchdog or "leash". The watchdog has its own process group, so Ctrl-C does not reach it. It reads
+//! from a pipe that xtask holds open. When the pipe closes, the watchdog kills the program and all its descendants,
+//! including stopped processes and those in other process groups.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -50,7 +50,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
 }
 
 fn end_with_the_task() {
-    // The task writes nothing to stdin, so this returns when the task has ended.
+    // The parent xtask process never writes to this stdin, so the copy returns only when the parent has ended.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     bounded::kill_own_group();
 }
@@ -84,7 +84,7 @@ mod tests {
         let mut leash = leash.spawn().expect("started");
         let mut lines = BufReader::new(leash.stdout.take().expect("its output")).lines().map_while(Result::ok);
         let started = lines.find_map(|line| line.strip_prefix("started ")?.parse::<u32>().ok()).expect("an id");
-        // Close stdin, as happens when the task exits.
+        // Close the watchdog's stdin, as happens when its parent process exits.
         drop(leash.stdin.take());
         assert_eq!(leash.wait().expect("ended").signal(), Some(KILLED));
         let stat = format!("/proc/{started}/stat");

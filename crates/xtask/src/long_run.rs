@@ -1,8 +1,8 @@
 //! Runs a long version of one test suite and writes a report.
 //!
-//! The suite is the same as in `cargo xtask test`, with its size set by the environment. It writes its counts to the
-//! file named by `CONCLAVE_REPORT`. This module adds the date, commit, command and verdict, so that a suite that hangs
-//! or crashes cannot leave a report that looks successful.
+//! The suite is the same as in `cargo xtask test`, but environment variables make it do more work. The suite writes its
+//! counts to the file named by `CONCLAVE_REPORT`. This module adds the date, commit, command and verdict. Because the
+//! verdict does not come from the suite, a suite that hangs or crashes cannot leave a report that looks successful.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -29,7 +29,7 @@ pub struct LongRun<'a> {
     pub package: &'a str,
     pub target: &'a str,
     pub test: &'a str,
-    /// Environment variables that set the size of the run.
+    /// Environment variables that set how much work the suite does.
     pub environment: Vec<(&'a str, String)>,
     /// Time after which the test is killed.
     pub limit: Duration,

@@ -127,7 +127,7 @@ fn run() -> Result<ExitCode> {
     }
 }
 
-/// Installs what `purpose` needs and returns the cargo wrapper.
+/// Installs the system packages that `purpose` needs, and returns the [`Cargo`] that runs the builds.
 fn prepared(purpose: Purpose) -> Result<Cargo> {
     setup::run(purpose)?;
     Cargo::find()

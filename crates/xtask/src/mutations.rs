@@ -103,7 +103,8 @@ pub fn build_faults(cargo: &Cargo) -> Result<PathBuf> {
     cargo.set_aside(&parse_artifacts(&messages))
 }
 
-/// Runs the whole suite without a bug, or one of its tests with the bug in `planted`.
+/// Runs the whole suite without an injected bug. If `planted` names a bug and a test, runs only that test, with the bug
+/// enabled.
 fn run_suite(suite: &TestExecutable, binaries: Binaries<'_>, planted: Option<(&str, &str)>) -> Result<Run> {
     let filters = planted.map(|(_, test)| vec!["--exact".to_owned(), test.to_owned()]).unwrap_or_default();
     let direct = test_command(suite, binaries, &filters);

@@ -25,7 +25,7 @@ pub struct Pins {
     pub name: &'static str,
     /// Environment variable that gives tests the install folder.
     pub variable: &'static str,
-    /// Folder of the pin files, relative to the workspace root.
+    /// Folder of the lock files that pin the versions, relative to the workspace root.
     folder: &'static str,
     files: &'static [&'static str],
 }
@@ -94,7 +94,7 @@ impl Pins {
         for file in self.files {
             fs::copy(pins.join(file), folder.join(file))?;
         }
-        // npm writes this file last.
+        // npm writes this file last, so its presence means that an earlier installation completed.
         if !folder.join("node_modules/.package-lock.json").is_file() {
             download(&folder, "npm", &["ci", "--ignore-scripts", "--no-audit", "--no-fund"])?;
         }

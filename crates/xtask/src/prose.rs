@@ -1,4 +1,4 @@
-//! Extracts the prose of the tree: comments in Rust and proto files, and paragraphs in Markdown files.
+//! Extracts the prose of the repository: comments in Rust and proto files, and paragraphs in Markdown files.
 //!
 //! [`hints`] measures how plain the prose is; [`sample`] draws sentences and names for readers to check.
 

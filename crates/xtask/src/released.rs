@@ -1,7 +1,7 @@
 //! `cargo xtask released`: builds the first release from git history and caches it next to the target directory.
 //!
-//! The `upgrade` suite starts from that version, and benchmarks compare with it. It shares third-party crates,
-//! including RocksDB, with the current version, so it takes only minutes once those are built.
+//! The `upgrade` suite starts from that release, and benchmarks compare with it. The build reuses the current version's
+//! third-party crates, including RocksDB, so it takes only minutes once those are built.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -12,7 +12,7 @@ use crate::cargo::Cargo;
 
 /// The commit of version 0.1.0.
 const COMMIT: &str = "9601a63";
-/// Environment variable that gives the suite the path of the released binary.
+/// Environment variable that gives the `upgrade` suite the path of the released binary.
 pub const VARIABLE: &str = "CONCLAVE_RELEASED_BIN";
 
 /// Returns the path of the released binary, if it has been built.

@@ -41,7 +41,8 @@ struct Run {
 /// Runs the suite repeatedly and prints one line per run.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let wanted = Wanted::parse(arguments)?;
-    // Build the fault-injection binary first, because both builds use the same path; see `test_run::run`.
+    // Build the fault-injection binary before the normal one, because both builds write to the same path; see
+    // `test_run::run`.
     let needs_faults = WITH_FAULTS.contains(&wanted.suite.as_str());
     let faults = if needs_faults { Some(mutations::build_faults(cargo)?) } else { None };
     let (product, suite) = cargo.build_suite(&wanted.suite)?;

@@ -1,4 +1,4 @@
-//! Defines the long runs that write reports: the suite, size and time limit of each.
+//! Defines the long test runs that write reports, each with its suite, amount of work and time limit.
 
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::cargo::{Cargo, SUITES};
 use crate::long_run::{self, LongRun};
 
-/// A suite whose size is set by a number on the command line.
+/// A test suite whose size, such as the number of power cuts, is given on the command line.
 struct Suite {
     /// Name of the task and title of its report.
     title: &'static str,
@@ -86,7 +86,8 @@ const AROUND_FUZZ: Duration = Duration::from_secs(600);
 /// `cargo xtask fuzz --minutes N --seed S`
 pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = minutes_and_seed(FUZZ_MINUTES, arguments)?;
-    // Default to a time-based seed, because the normal tests already cover small seeds.
+    // Default to a seed from the current time, so that this run tries new inputs. The normal tests already cover the
+    // small seeds.
     let seed = seed.map_or_else(time_as_seed, Ok)?;
     let lasts = Duration::from_secs(minutes * 60);
     let run = LongRun {

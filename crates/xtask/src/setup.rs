@@ -20,9 +20,10 @@ pub enum Purpose {
     /// Build without RocksDB.
     Trial,
     Build,
-    /// Build and run the suites that inject system faults and inspect Conclave with external tools.
+    /// Packages for building Conclave and running the suites that inject system faults or inspect it with external
+    /// tools.
     Faults,
-    /// Build and compare Conclave with RabbitMQ.
+    /// Packages for building Conclave and comparing it with RabbitMQ.
     RabbitMq,
 }
 
@@ -69,7 +70,7 @@ const NEEDS: [Need; 12] = [
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
 ];
 
-/// Packages that install unwanted services, with the names of those services.
+/// Debian packages that would start background services on installation, with the names of those services.
 const SERVICES: [(&str, &str); 2] =
     [("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"), ("prometheus", "prometheus")];
 /// Policy script that dpkg consults before it starts a service. It is used here to deny all starts.
@@ -79,7 +80,7 @@ const POLICY: &str = "/usr/sbin/policy-rc.d";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Installer {
     Root,
-    /// Through `sudo`, which needs no password.
+    /// Through `sudo`, if it works without a password.
     Sudo,
     /// The user has to run the install command.
     Person,
@@ -162,7 +163,8 @@ fn apt_commands(installer: Installer, packages: &[&str]) -> Vec<String> {
     vec![format!("{prefix}apt-get update"), install]
 }
 
-/// Wraps an install command so that it starts no service, now or at boot. An existing policy script is left in charge.
+/// Wraps an install command so that it starts no service, now or at boot. If the machine already has a [`POLICY`]
+/// script, that script is kept and decides what starts during the installation.
 fn without(services: &str, prefix: &str, install: &str) -> String {
     format!(
         "(made=; test -e {POLICY} || made=yes; \

@@ -7,13 +7,14 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::long_run::{REPORTS, commit, printed};
 
-/// Name of the report of a sweep, in the folder of reports.
+/// File name of the report on a run over many seeds, in the reports folder.
 const REPORT: &str = "simulation.md";
-/// Environment variable with the date and commit for the sweep's report.
+/// Environment variable that passes the date and commit to the simulation, for its report.
 const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 
-/// Runs one seed (`--seed`), injected bugs (`--mutations`), lease expiries (`--expiries`), or by default a sweep that
-/// is written to the report. The arguments are passed to the simulation, whose usage text explains them.
+/// Builds and runs the simulation. By default it runs many seeds and writes the report. It can instead run one seed
+/// (`--seed`), injected bugs (`--mutations`) or lease expiries (`--expiries`). The arguments are passed to the
+/// simulation, whose usage text explains them.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let built = cargo.simulation("build").status().context("cannot run cargo")?;
     if !built.success() {

@@ -18,7 +18,7 @@ use crate::packages::Pins;
 use crate::tally::Tally;
 use crate::{clients, layering, packages, released};
 
-/// Time limit for the whole run. CI times out after 90 minutes; stopping earlier leaves a readable result.
+/// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that the results are still printed.
 const RUN_LIMIT: Duration = Duration::from_secs(80 * 60);
 /// Time limit for a build. A cold build of everything on two cores takes about half as long.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
@@ -31,7 +31,8 @@ pub const PROCESS_SUITE_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// Time limit for building the simulation, which rebuilds all its dependencies: about 10 minutes cold.
 const SIMULATION_BUILD_LIMIT: Duration = Duration::from_secs(30 * 60);
 const SIMULATION_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// Seeds to simulate, for one minute each. Using different seeds than the long runs would not find more bugs.
+/// Seeds to simulate, for one minute each. The long simulation runs use these seeds too; separate seeds would not find
+/// more bugs.
 const SEEDS: &str = "0..50";
 /// Seeds that run twice to check that the simulation is deterministic.
 const SEEDS_TWICE: &str = "50..70";
@@ -62,7 +63,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     run.layering()?;
     run.pure_crates()?;
     run.simulation()?;
-    // Both builds write the binary to the same path, so build the normal binary last.
+    // Build the fault-injection binary first and the normal binary last, because both builds write to the same path.
     if let Some(faults) = run.build(Build::Faults)?
         && let Some(product) = run.build(Build::Product)?
     {
@@ -78,7 +79,8 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
 }
 
 impl Run<'_> {
-    /// Runs the layering check, counted as one test. It is cheap, and a wrong dependency is easiest to undo early.
+    /// Checks the dependency rules between crates, counted as one test. The check runs first, because it is cheap and a
+    /// wrong dependency is easiest to undo early.
     fn layering(&mut self) -> Result<()> {
         let violations = layering::check(self.cargo)?;
         for violation in &violations {
@@ -124,8 +126,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Builds a variant with one cargo call; returns `None` if that fails. A fault-injection binary is copied to its
-    /// own name.
+    /// Builds one variant of the workspace with one cargo call; returns `None` if that fails. The fault-injection
+    /// binary is copied to `conclave-faults`.
     fn build(&mut self, build: Build) -> Result<Option<Artifacts>> {
         println!("== building {}", if build == Build::Faults { "for faults" } else { "the product and all tests" });
         let mut messages = String::new();
@@ -160,7 +162,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Runs the acceptance kits, if their folder is set in the environment and there is no test filter.
+    /// Runs the external acceptance test programs (kits). Does nothing if their folder is not set in the environment,
+    /// or if a test filter is given.
     fn acceptance(&mut self, product: &Artifacts) -> Result<()> {
         let (Some(folder), Some(binary)) = (std::env::var_os(acceptance::VARIABLE), product.binary("conclave")) else {
             return Ok(());

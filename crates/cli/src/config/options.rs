@@ -51,10 +51,10 @@ pub struct Spec {
     /// Flag name without the leading hyphens.
     pub flag: &'static str,
     pub kind: Kind,
-    /// Meaning, unit and range.
+    /// Description of the option: its meaning, unit and range.
     pub meaning: &'static str,
     pub default: Option<&'static str>,
-    /// A value for the sample when there is no default.
+    /// Value to show in the sample configuration if the option has no default.
     pub example: &'static str,
     /// Version that introduced the option.
     pub since: &'static str,
@@ -71,7 +71,7 @@ impl Spec {
     }
 }
 
-/// Every option, in the order of the sample.
+/// All options, in the order of the sample configuration.
 pub static ALL: [&Spec; 28] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,

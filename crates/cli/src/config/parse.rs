@@ -13,16 +13,21 @@ use super::Address;
 /// Maximum number of addresses in a list. A few are enough to find a cluster, and `initial_hosts` is written by hand.
 const MAX_LISTED_HOSTS: usize = 64;
 const MAX_ZONE_CHARACTERS: usize = 63;
-/// Long enough for a URL, which many issuers use as the audience. A whole token is limited to 8 KiB.
+/// Maximum length of a token audience. It fits a URL, which many token issuers use as the audience. A whole token is
+/// limited to 8 KiB.
 const MAX_AUDIENCE_CHARACTERS: usize = 255;
-/// Shorter timings would fire needlessly; longer ones would not detect a lost host within a minute.
+/// Allowed range of the Raft heartbeat interval and election timeouts. Shorter timers would fire needlessly. Longer
+/// ones would not detect a lost host within a minute.
 const TIMING_RANGE_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
 
-/// With a longer interval, one document version would mix the edits of several days.
+/// Maximum interval between automatic document versions. With a longer interval, one version would mix the edits of
+/// several days.
 const MAX_VERSION_INTERVAL_S: u64 = 24 * 60 * 60;
-/// Smaller values would compact the log almost constantly; larger ones would take too long to replay.
+/// Allowed number of entries between Raft log compactions. With fewer, the log would be compacted almost constantly.
+/// With more, replaying the log would take too long.
 const COMPACT_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 100..=10_000_000;
-/// With fewer entries, a follower that misses one heartbeat would need a snapshot.
+/// Allowed number of entries to keep after a Raft log compaction. If fewer were kept, a follower that lags by just one
+/// heartbeat could no longer catch up from the log and would need a snapshot.
 const KEEP_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 10..=10_000_000;
 
 /// Description of the valid values, phrased to follow "must be".
@@ -32,7 +37,7 @@ pub fn address(text: &str) -> Result<Address, Rule> {
     text.parse().map_err(|_| "host:port, such as 127.0.0.1:7100 or [::1]:7100".to_owned())
 }
 
-/// Parses an address that others connect to, so neither port 0 nor a wildcard IP address.
+/// Parses an address that other nodes connect to. Rejects port 0 and wildcard IP addresses.
 pub fn fixed_address(text: &str) -> Result<Address, Rule> {
     let address = address(text)?;
     if address.port() == 0 || address.is_unspecified() {

@@ -5,7 +5,8 @@ use super::options::{self, Kind, Section, Spec};
 /// Maximum width of comment lines, so that the file reads well in a terminal.
 const WIDTH: usize = 100;
 
-/// The text of the sample. Every option is commented out, so the file as it is changes nothing.
+/// Returns the text of the sample configuration. Every option is commented out, so the unedited file changes no
+/// setting.
 pub fn sample() -> String {
     let mut text = String::from(
         "# Conclave configuration. Flags win over variables, variables over this file, this file over defaults.\n\

@@ -11,7 +11,8 @@ fn variables(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-/// Loads a host's configuration from a file with this text, these variables besides the needed ones, and these flags.
+/// Loads a host's configuration from the TOML text `file`, the variables in `environment`, and `flags`. The required
+/// cluster token variable is added automatically.
 fn host(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> Result<HostConfig, ConfigError> {
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "conclave.toml", file);
@@ -22,7 +23,7 @@ fn host(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> Result<Ho
 
 fn host_error(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> String {
     let text = host(file, environment, flags).unwrap_err().to_string();
-    // Strip the temporary folder, which differs in each run.
+    // Remove the temporary folder's path from the error message, because the path differs in each test run.
     let folder = std::env::temp_dir().display().to_string();
     match text.split_once(&format!("{folder}/")) {
         Some((before, after)) => format!("{before}{}", after.split_once('/').map_or(after, |(_, rest)| rest)),
@@ -260,7 +261,7 @@ fn uncommented_sample_is_valid_for_host_and_gateway() {
         Some(option) if !option.is_empty() && !option.starts_with(' ') => option.to_owned(),
         _ => line.to_owned(),
     });
-    // Some options are mutually exclusive, so keep one of each pair.
+    // Drop `token_file` and `join`, because they conflict with the sample's `token` and `initial_hosts`.
     let chosen: Vec<String> =
         values.filter(|line| !line.starts_with("token_file") && !line.starts_with("join")).collect();
     let folder = tempfile::tempdir().unwrap();
@@ -275,7 +276,8 @@ fn uncommented_sample_is_valid_for_host_and_gateway() {
 
 #[test]
 fn sample_configuration_matches_the_committed_one() {
-    // Read at run time: with a shared target folder, another checkout may have compiled this test.
+    // Read the path at run time instead of with `env!`. If checkouts share a target directory, this test may have been
+    // compiled in another checkout.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../deploy/conclave.toml");
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {

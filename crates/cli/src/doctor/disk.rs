@@ -8,18 +8,21 @@ use super::finding::Finding;
 
 const GIB: u64 = 1 << 30;
 
-/// Number of syncs to measure. Each follows a write of one block, like those of the log writer.
+/// Number of disk syncs to measure. One block is written before each sync, to imitate the Raft log writer.
 const SYNCS: usize = 48;
 const BLOCK: [u8; 4 << 10] = [7; 4 << 10];
 
-/// No real disk syncs this fast: the folder is in memory, or its file system ignores syncs.
+/// Sync time that is too short for any real disk. A faster sync means that the folder is in memory, or that its file
+/// system ignores syncs.
 const IMPLAUSIBLY_FAST: Duration = Duration::from_micros(5);
-/// Slower syncs noticeably delay every write to a room.
+/// Median sync time that triggers a warning, because it noticeably delays every write to a room.
 const SLOW: Duration = Duration::from_millis(20);
-/// With slower syncs, a busy host can be mistaken for a dead one, because a follower times out after 600 ms.
+/// Median sync time that is reported as a problem. With syncs this slow, a busy host can exceed the 600 ms election
+/// timeout and be mistaken for a dead one.
 const TOO_SLOW: Duration = Duration::from_millis(200);
 
-/// A host exits when its disk is full, and the log alone may take 256 MiB before it is compacted.
+/// Free disk space below which a problem is reported. A host exits when its disk is full, and the Raft log alone may
+/// take 256 MiB before it is compacted.
 const MIN_FREE_BYTES: u64 = GIB;
 const GOOD_FREE_BYTES: u64 = 10 * GIB;
 

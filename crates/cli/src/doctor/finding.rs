@@ -11,7 +11,7 @@ const COLUMNS: [&str; 4] = ["verdict", "check", "found", "remedy"];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Ok,
-    /// The node would run, but poorly or not for long.
+    /// The node would start, but it would perform poorly or fail later.
     Warning,
     /// The node would fail to start or to serve requests.
     Problem,

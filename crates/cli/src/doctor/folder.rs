@@ -1,7 +1,7 @@
 //! Checks that the host can start in its data folder with the given configuration.
 //!
-//! The check calls the cluster's own startup code in a way that writes nothing. A folder without an identity file is
-//! only listed.
+//! The check calls the cluster's own startup code in a way that writes nothing. If the folder has no host identity file
+//! yet, the check only looks for unrelated files in it.
 
 use std::fs;
 use std::path::Path;
@@ -11,10 +11,12 @@ use conclave_cluster::{DataFolder, FolderError, Origin};
 use super::finding::Finding;
 use crate::config::{Address, Bootstrap, HostConfig};
 
-/// Entries allowed in an unused data folder: they can exist before the first start or after an interrupted one.
+/// Files and folders that an otherwise empty data folder may contain. They can exist before the host's first start, or
+/// after a first start that was interrupted.
 const IGNORED_ENTRIES: [&str; 2] = ["lost+found", "conclave-identity.new"];
 
-/// Checks the data folder. If a host has used the folder before, also returns the other founding hosts of its cluster.
+/// Checks the data folder. If a host has used the folder before, also returns the addresses of the other hosts that
+/// created the cluster with it.
 pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
     let path = config.data.display();
     match open(config) {
@@ -61,7 +63,8 @@ fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
             Origin::founder(hosts.iter().map(Address::to_string).collect(), &own.to_string())?
         }
     };
-    // The folder already has an identity, so this call only compares it and writes nothing.
+    // The folder already has an identity file, so `open` only compares that file with the configuration and writes
+    // nothing.
     DataFolder::open(path, token, origin).map(Some)
 }
 

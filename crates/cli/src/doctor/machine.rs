@@ -8,14 +8,17 @@ use super::finding::Finding;
 
 const MIB: u64 = 1 << 20;
 
-/// The store takes up to 300 MiB; the rest is for replicas, documents and streams.
+/// Memory size below which a problem is reported. The store takes up to 300 MiB, and replicas, documents and streams
+/// need the rest.
 const MIN_MEMORY_BYTES: u64 = 512 * MIB;
-/// The defaults are sized for a 1 GiB machine, minus the memory that the operating system uses.
+/// Memory size below which a warning is reported. The default settings assume a 1 GiB machine, of which the operating
+/// system uses a part.
 const GOOD_MEMORY_BYTES: u64 = 900 * MIB;
 
-/// A lower limit is exhausted by a host with a few hundred SST files or a gateway with a few hundred clients.
+/// Open-file limit below which a problem is reported. A few hundred SST files on a host, or a few hundred clients on a
+/// gateway, would exhaust a lower limit.
 const MIN_OPEN_FILES: u64 = 1_024;
-/// Enough for tens of thousands of clients, and for a store of several terabytes.
+/// Recommended open-file limit. It is enough for tens of thousands of clients, and for a store of several terabytes.
 const GOOD_OPEN_FILES: u64 = 65_536;
 
 /// Memory available to a process, as reported by the system or its container.

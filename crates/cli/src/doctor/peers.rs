@@ -1,7 +1,8 @@
 //! Checks the hosts named in the configuration: reachability, cluster membership, protocol version and clock offset.
 //!
-//! The check performs the normal peer handshake, whose response carries all of this. It omits the local clock from the
-//! handshake, because hosts use the median of recently reported clocks and this process must not influence that.
+//! The check performs the normal handshake between hosts, whose response has all of this information. It does not send
+//! the local clock's time in the handshake. Hosts follow the median of the times that they recently received, and this
+//! process must not shift that median.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -21,8 +22,8 @@ use super::finding::Finding;
 /// Timeout for a probe of an address that may be down or belong to another program.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Clock offset that counts as a problem. A new leader's clock starts at most this far from the median, so a host with
-/// a larger offset serves poorly.
+/// Clock offset that is reported as a problem. A new leader starts its timestamps at most this far from the median of
+/// the hosts' clocks. A host with a larger offset cannot use its own time, and is a poor leader.
 const FAR_MS: i64 = 1_000;
 /// Clock offset that triggers a warning; synchronised clocks never drift this far apart.
 const UNSTEADY_MS: i64 = 200;
@@ -38,11 +39,11 @@ pub struct Peer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeError {
     Unreachable(String),
-    /// The address belongs to a program that is not a host.
+    /// The program that listens at the address is not a Conclave host.
     NoHost,
     /// The host has a different cluster token.
     Token,
-    /// The host has a different cluster or protocol version; holds its error message.
+    /// The host belongs to another cluster or speaks another protocol version. Contains the host's error message.
     Refused(String),
 }
 
@@ -160,8 +161,8 @@ pub fn check_clocks(peers: &[Peer]) -> Option<Finding> {
     Some(Finding::ok("clock", format!("within {UNSTEADY_MS} ms of the hosts' that answered")))
 }
 
-/// Returns the median clock offset, counting the local clock as 0 and breaking ties towards it. `None` if there are no
-/// other clocks.
+/// Returns the median clock offset, or `None` if no host reported its clock. The local clock is included with offset 0.
+/// Of two middle values, the one closer to 0 is chosen.
 fn median(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
     let mut readings: Vec<i64> = ahead_ms.chain([0]).collect();
     readings.sort_unstable();

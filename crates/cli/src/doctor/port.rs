@@ -23,7 +23,8 @@ pub enum Port {
     Refused(String),
 }
 
-/// Tries to bind the address. Awaits `is_ours` only if the address is in use.
+/// Tries to bind the address and reports its state. If the address is in use, awaits `is_ours` to learn whether a
+/// Conclave node holds it.
 pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port {
     match TcpListener::bind(listen.to_string()).await {
         Ok(_) => return Port::Free,
@@ -38,8 +39,8 @@ pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
     matches!(greet(&reachable(listen), token).await, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_)))
 }
 
-/// True if a gateway answers at the address, detected by the Conclave error reason that it returns for an invalid
-/// token.
+/// True if a gateway answers at the address. Sends a request with an invalid token, and checks that the error carries a
+/// Conclave error reason.
 pub async fn is_gateway(listen: &Address) -> bool {
     let asked = async {
         let client = Client::connect(&reachable(listen), "doctor").await?;

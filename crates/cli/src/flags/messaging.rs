@@ -38,8 +38,8 @@ pub enum MessagingCommand {
     /// Listen to messages as they are sent (ephemeral)
     Listen {
         room: RoomName,
-        /// Attach under this name and also receive messages addressed to it: the token's name, optionally followed by
-        /// #suffix
+        /// Attach as this participant, to also receive messages addressed to it. Must be the name in the token,
+        /// optionally followed by #suffix
         #[arg(long = "as", value_name = "PARTICIPANT")]
         participant: Option<String>,
         /// Exit after this many messages

@@ -130,7 +130,7 @@ pub struct SendArgs {
     /// A header of the items; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
     pub headers: Vec<(String, String)>,
-    /// Media type of the items, at most 128 bytes [default: as each was given]
+    /// Media type of the items, at most 128 bytes [default: depends on whether an item is given as text, JSON or file]
     #[arg(long, value_name = "TYPE", value_parser = at_most(MAX_CONTENT_TYPE_BYTES))]
     pub content_type: Option<String>,
     /// Priority, from 0 (delivered last) to 9 (delivered first)
@@ -200,7 +200,7 @@ pub struct TailArgs {
     /// Lease duration with --ack, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Name of the consumer with --ack [default: one of its own; with --max the token's name]
+    /// Name of the consumer with --ack [default: a generated name, or the token's name if --max is given]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }

@@ -57,8 +57,8 @@ pub enum SyncCommand {
     Patch {
         #[command(flatten)]
         target: DocumentArgs,
-        /// The patch, such as '[{"op":"add","path":"/board/title","value":"plan"}]'. Each path begins with a root type,
-        /// which need not exist yet
+        /// The patch, such as '[{"op":"add","path":"/board/title","value":"plan"}]'. Each path begins with the name of
+        /// a Yjs root type, which need not exist yet
         patch: String,
     },
     /// List the versions of a document, the newest first

@@ -86,7 +86,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let participant_token = participant_token(&hosts[0].host, &config).await?;
     let greeting = greeting(&folder, &plan, &format!("http://{address}"), &config, &participant_token);
     if let Err(error) = print::text(&greeting) {
-        // The parent process may have closed stdout; keep serving other clients.
+        // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
         warn!(%error, "the greeting could not be printed");
     }
     shutdown_signal().await?;
@@ -185,8 +185,9 @@ async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
     mint_for(&table, &config.project, &spec)
 }
 
-/// Builds the getting-started text. Its `export` line also sets the host addresses and the cluster token, because
-/// operator commands such as `conclave status` call hosts directly, and hosts do not accept participant tokens.
+/// Builds the getting-started text. Its `export` line also sets the host addresses and the cluster token. Operator
+/// commands such as `conclave status` need both, because they call hosts directly and hosts do not accept participant
+/// tokens.
 fn greeting(folder: &Path, plan: &Plan, address: &str, config: &DevConfig, token: &str) -> String {
     format!(
         "Conclave: {hosts} hosts and a gateway, data in {data}

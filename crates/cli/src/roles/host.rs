@@ -74,7 +74,7 @@ fn open_folder(path: &Path, token: &ClusterToken, bootstrap: &Bootstrap, adverti
 /// Time that the log writer gets to exit after the host has stopped.
 const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A host and the thread that its log is written on.
+/// A running host and the thread that writes its Raft logs.
 pub(super) struct RunningHost {
     pub host: Host,
     log_thread: LogThread,

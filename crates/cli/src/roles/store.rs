@@ -1,8 +1,9 @@
 //! Opens a host's RocksDB store, or replaces a damaged or missing store with an empty one.
 //!
-//! A damaged or missing store has forgotten its Raft votes and acknowledgements. The host therefore continues with an
-//! empty store of a higher generation, and the cluster assigns it new replicas. If the store cannot be opened for any
-//! other reason, startup fails, because its data may be intact.
+//! A damaged or missing store has lost its Raft votes and the entries that it acknowledged, so its replicas must never
+//! run again. The host continues with an empty store that has a higher store number (generation), and the cluster
+//! assigns it new replicas. If the store cannot be opened for any other reason, startup fails, because its data may be
+//! intact.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -48,7 +49,8 @@ pub async fn wait_until_unlocked(folder: &DataFolder) -> Result<()> {
         ensure!(Instant::now() < deadline, "{} is in use by another process; stop it", store.display());
         sleep(LOCK_PAUSE).await;
     }
-    // The other process may have marked the store as damaged before it exited.
+    // Reread the data folder's identity file: the process that held the lock may have marked the store as damaged
+    // before it exited.
     folder.reload()?;
     Ok(())
 }

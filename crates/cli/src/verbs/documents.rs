@@ -88,7 +88,7 @@ async fn show(client: &Client, output: Output, target: &DocumentArgs, pointer: S
     print::line(&serde_json::to_string_pretty(&shown)?)
 }
 
-/// Creates an empty document by opening it; no update needs to be pushed.
+/// Creates an empty document. Opening a missing document creates it, so no update needs to be pushed.
 async fn create(client: &Client, output: Output, target: &DocumentArgs) -> Result<()> {
     let request = v1::OpenDocumentRequest { name: name(target), create: Some(true), ..Default::default() };
     let mut stream = client.open_document(request).await?;

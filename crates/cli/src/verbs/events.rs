@@ -233,7 +233,8 @@ fn line(output: Output, entry: &Entry) -> String {
     }
 }
 
-/// Formats a row with fixed widths that fit typical values, because later rows of a stream are not known yet.
+/// Formats a table row with fixed column widths that fit typical values. The widths cannot be computed, because later
+/// rows of a stream are not known yet.
 fn columns(revision: &str, time: &str, participant: &str, kind: &str, what: &str) -> String {
     format!("{revision:<8}  {time:<24}  {participant:<12}  {kind:<20}  {what}").trim_end().to_owned()
 }

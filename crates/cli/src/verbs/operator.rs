@@ -105,7 +105,8 @@ fn rights(scopes: &[String]) -> Result<Rights> {
     Ok(rights)
 }
 
-/// Appends a document path permission. The first matching path wins, so the order of the flags is preserved.
+/// Grants access to the documents that match `path`. The permission is appended to keep the order of the flags, which
+/// matters because the first matching path wins.
 fn grant(sync: &mut SyncRights, path: &str, read_only: bool) {
     let path = SyncPath { pattern: path.into(), read_only };
     match sync {

@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use crate::flags::Output;
 
-/// Longest cell, in characters, that still widens its column. A longer cell shifts only the rest of its own row.
-/// Otherwise one large body would pad all rows to its width, and `format!` panics on widths above 65,535.
+/// Maximum width of a table column, in characters. A longer cell overflows and shifts only the rest of its own row.
+/// Without this limit, one large body would pad all rows to its width, and `format!` would panic on widths above
+/// 65,535.
 const MAX_COLUMN_WIDTH: usize = 200;
 
 /// Prints records that all have the same columns.

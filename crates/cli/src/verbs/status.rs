@@ -14,8 +14,8 @@ use crate::flags::StatusArgs;
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
 const SHARD_COLUMNS: [&str; 8] = ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind"];
-/// Maximum lag, in log entries, at which a replica counts as caught up. Some lag is normal, because hosts respond at
-/// different times while writes continue.
+/// Maximum lag, in log entries, at which a replica counts as caught up. Even healthy replicas appear to lag, because
+/// the hosts report their status at different moments while writes continue.
 const MAX_CAUGHT_UP_LAG: u64 = 1_000;
 
 /// A host from the cluster table and its reported status.
@@ -111,8 +111,8 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
     ]
 }
 
-/// Returns the hosts whose replica of a shard has not caught up: it is unreachable, missing, stopped, not a voter, or
-/// lacks entries that the leader has applied.
+/// Returns the hosts whose replica of a shard is behind. A replica is behind if it is unreachable, missing, stopped or
+/// not a voter, or if it lags more than [`MAX_CAUGHT_UP_LAG`] entries behind the leader.
 fn behind<'a>(
     members: &[(ReplicaId, &'a str)],
     replicas: &[(&str, &ShardStatus)],

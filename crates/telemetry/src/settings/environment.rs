@@ -11,8 +11,8 @@ use percent_encoding::percent_decode_str;
 use super::variables::{Rule, Variables};
 use super::{Collector, Identity, LogFormat, Settings};
 
-/// Default sampling ratio for traces that begin here, enough to see what is slow. A client that sends a sampled
-/// `traceparent` always gets its trace.
+/// Default fraction of calls for which this process starts a trace. It is enough to see what is slow. A call whose
+/// `traceparent` header is marked as sampled is always traced.
 const SAMPLED: f64 = 0.01;
 const METRIC_INTERVAL: Duration = Duration::from_secs(60);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,8 @@ impl Settings {
         let sampled = sampled(&mut common);
         let metric_interval = common.parsed("OTEL_METRIC_EXPORT_INTERVAL", duration).unwrap_or(METRIC_INTERVAL);
         let mut ignored = collectors.ignored;
-        // Warn about the common variables only if something is exported, since otherwise they have no effect.
+        // Warn about invalid identity, sampler and interval variables only if something is exported. Otherwise those
+        // variables have no effect.
         if traces.is_some() || metrics.is_some() {
             ignored.extend(common.ignored);
         }
@@ -61,7 +62,8 @@ fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
         return None;
     }
     let insecure = variables.first_parsed(&names("INSECURE"), boolean).unwrap_or(false);
-    // If this signal's endpoint is invalid, do not fall back to the general one: the operator wants it sent elsewhere.
+    // If the endpoint for this signal (traces or metrics) is invalid, export nothing. Falling back to the general
+    // endpoint would send the data where the operator did not want it.
     let address = variables.parsed(&endpoint, |text| address(text, insecure))?;
     variables.first_parsed(&names("PROTOCOL"), protocol);
     Some(Collector {
@@ -77,7 +79,7 @@ fn headers(variables: &mut Variables<'_>, names: &[String]) -> HeaderMap {
     for part in variables.list(name) {
         match header(part) {
             Some((name, value)) => _ = headers.insert(name, value),
-            // A header usually holds a secret.
+            // Hide the invalid header in the warning, because headers usually hold secrets.
             None => variables.ignore(name, "(hidden)", "key=value, where the key is the name of a header"),
         }
     }
@@ -117,7 +119,7 @@ fn this_process() -> String {
     format!("{}-{}", rustix::system::uname().nodename().to_string_lossy(), std::process::id())
 }
 
-/// The sampling policy for traces that begin here.
+/// The sampling policy for traces that this process starts.
 enum Sampler {
     /// Samples this fixed fraction.
     Fixed(f64),
@@ -130,19 +132,21 @@ fn sampled(variables: &mut Variables<'_>) -> f64 {
     let without_argument = match variables.parsed(SAMPLER, sampler) {
         Some(Sampler::Fixed(part)) => return part,
         Some(Sampler::Ratio) => 1.0,
-        // Ignore the argument of an unknown sampler, since it may not be a ratio.
+        // The sampler name is unknown. Ignore `OTEL_TRACES_SAMPLER_ARG` too, because for that sampler it may not be a
+        // ratio.
         None if is_set => return SAMPLED,
         None => SAMPLED,
     };
     match variables.get(SAMPLER_ARGUMENT) {
-        // If the argument is invalid, use the default ratio: an operator who sets one does not want all traces.
+        // If the ratio is invalid, use the default ratio instead of 1. An operator who tried to set a ratio does not
+        // want every call traced.
         Some(_) => variables.parsed(SAMPLER_ARGUMENT, ratio).unwrap_or(SAMPLED),
         None => without_argument,
     }
 }
 
-/// Parses a sampler name. The caller's sampling decision always applies, so the prefix `parentbased_` makes no
-/// difference.
+/// Parses a sampler name. The prefix `parentbased_` is accepted but changes nothing, because Conclave always follows
+/// the caller's sampling decision.
 fn sampler(text: &str) -> Result<Sampler, Rule> {
     let name = text.to_ascii_lowercase();
     match name.strip_prefix("parentbased_").unwrap_or(&name) {
@@ -171,7 +175,8 @@ fn sends_otlp(text: &str) -> Result<bool, Rule> {
 fn address(text: &str, insecure: bool) -> Result<Uri, Rule> {
     const RULE: Rule = "http://host:port of a collector that takes OTLP over gRPC, usually port 4317; where the way to it \
                         must be encrypted, run one beside this process";
-    // An address without a scheme means TLS, unless the `INSECURE` variable is set.
+    // In OpenTelemetry, an address without a scheme means TLS, which is not supported here. With the `INSECURE`
+    // variable set, such an address means plain HTTP.
     let scheme = if insecure && !text.contains("://") { "http://" } else { "" };
     let address = format!("{scheme}{text}").parse::<Uri>().map_err(|_| RULE)?;
     match (address.scheme_str(), address.host()) {

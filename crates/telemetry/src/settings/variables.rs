@@ -9,7 +9,7 @@ pub type Rule = &'static str;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IgnoredVariable {
     name: String,
-    /// The whole value, or the part of a list that is not understood.
+    /// The invalid value. For a list, only the invalid element.
     value: String,
     rule: Rule,
 }
@@ -37,7 +37,7 @@ impl<'a> Variables<'a> {
         Some(value.trim()).filter(|value| !value.is_empty())
     }
 
-    /// The value of a variable as `parse` reads it.
+    /// Returns the variable's value, parsed by `parse`. An invalid value gives `None` and is recorded for a warning.
     pub fn parsed<T>(&mut self, name: &str, parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
         let value = self.get(name)?;
         parse(value).inspect_err(|rule| self.ignore(name, value, rule)).ok()
@@ -57,7 +57,7 @@ impl<'a> Variables<'a> {
     /// Records an invalid value, for a later warning.
     pub fn ignore(&mut self, name: &str, value: &str, rule: Rule) {
         let ignored = IgnoredVariable { name: name.to_owned(), value: value.to_owned(), rule };
-        // Traces and metrics share variables, which are read for each.
+        // Record each problem only once. Some variables are read twice, once for traces and once for metrics.
         if !self.ignored.contains(&ignored) {
             self.ignored.push(ignored);
         }

@@ -25,7 +25,7 @@ fn dashboards() -> Vec<(PathBuf, Value)> {
     files.map(read).collect()
 }
 
-/// The series of each metric, and the labels that they have.
+/// Returns the Prometheus series names of all registered metrics, each with its label names.
 fn series() -> BTreeMap<String, BTreeSet<&'static str>> {
     let mut series = BTreeMap::new();
     for metric in metrics::all() {
@@ -53,7 +53,7 @@ impl Named {
         let mut named = Named::default();
         let mut rest = query;
         let mut last_word = "";
-        // Words are labels inside `{…}` and inside the parentheses after a grouping keyword.
+        // True inside `{…}` and inside the parentheses after a keyword such as `by`, where every word is a label name.
         let mut in_labels = false;
         while let Some(first) = rest.chars().next() {
             let length = match first {
@@ -74,7 +74,8 @@ impl Named {
                 '(' if GROUPINGS.contains(&last_word) => in_labels = true,
                 '}' | ')' => in_labels = false,
                 letter if letter.is_ascii_alphabetic() || letter == '_' => {
-                    // A function name is followed by `(`, or by a grouping as in `sum by (…) (…)`.
+                    // Tell function names from metric names. A function name is followed by `(`, or by a grouping
+                    // clause as in `sum by (…) (…)`.
                     let next = after.trim_start();
                     let groups =
                         |word: &&str| next.strip_prefix(word).is_some_and(|rest| rest.trim_start().starts_with('('));
@@ -126,7 +127,8 @@ fn dashboard_queries_use_only_registered_metrics_and_labels() {
                 let mut known: BTreeSet<&str> = ADDED.into();
                 for metric in &metrics {
                     known.extend(series.get(metric).unwrap_or_else(|| panic!("{title} asks for {metric}")));
-                    // Shard numbers repeat across clusters.
+                    // Every query must select one cluster by `job`. Otherwise it would add up shards of different
+                    // clusters that have the same number.
                     let of_one_cluster = |rest: &str| rest.starts_with(r#"{job=~"$job""#);
                     assert!(query.split(metric).skip(1).all(of_one_cluster), "{title} adds up clusters: {query}");
                 }

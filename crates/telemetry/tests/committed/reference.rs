@@ -32,7 +32,8 @@ fn row(metric: &Metric) -> String {
 
 #[test]
 fn the_reference_matches_the_registry() {
-    // Read the path at run time: with a shared target folder, another checkout may have compiled this test.
+    // Read the path at run time instead of with `env!`. If checkouts share a target directory, this test may have been
+    // compiled in another checkout.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../docs/telemetry.md");
     let committed = std::fs::read_to_string(&path).unwrap();

@@ -10,7 +10,8 @@ pub const FORBIDDEN_IN_PURE: [&str; 9] =
 /// The RocksDB C++ library, which pure and simulated crates must not link.
 pub const STORE: &str = "librocksdb-sys";
 
-/// Crates that run in the simulation, which cannot control the threads of a C++ library.
+/// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
+/// a C++ library.
 pub const SIMULATED: [&str; 22] = [
     "conclave-types",
     "conclave-network",
@@ -36,13 +37,15 @@ pub const SIMULATED: [&str; 22] = [
     "conclave-simulation",
 ];
 
-/// The room state machine. The log's codec depends on it.
+/// The crate of the room state machine. The crate that encodes log entries depends on it.
 pub const STATE_MACHINE: &str = "conclave-room";
 
-/// Crates that link neither the state machine nor the log's codec, so that a change there does not rebuild them.
+/// Crates that must link neither the state machine nor the encoding of log entries, so that changes to those do not
+/// rebuild them.
 pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gateway"];
 
-/// The workspace crates that each crate may depend on, innermost first. Every crate must be listed here or in `UNSHIPPED`.
+/// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
+/// in `UNSHIPPED`.
 pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
@@ -157,7 +160,7 @@ pub const OWNED: [(&str, &[&str]); 22] = [
     ("yrs", &["conclave-document"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),
-    // The suites run a collector to check the exported telemetry.
+    // `conclave-tests` needs this library to run a fake collector that checks the exported telemetry.
     ("opentelemetry-proto", &["conclave-telemetry", "conclave-tests"]),
     ("opentelemetry_sdk", &["conclave-telemetry"]),
     ("tracing-opentelemetry", &["conclave-telemetry"]),

@@ -1,4 +1,5 @@
-//! Two hints about the wording of the tree. Neither fails a check.
+//! Computes two statistics about the wording in the repository: doc comments that open with a question word, and uses
+//! of project jargon. They are only hints and never fail a check.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use super::Source;
 /// A doc comment should begin with a verb or a noun instead of one of these.
 const QUESTION_WORDS: [&str; 6] = ["What", "Who", "Where", "How", "Of", "As"];
 
-/// Words that this project once used instead of the standard term, each with its forms and that term.
+/// Jargon that this project once used. Each row has the forms of one such word, and the standard term to use instead.
 const HOUSE_WORDS: [(&[&str], &str); 17] = [
     (&["lap", "laps"], "segment"),
     (&["written over"], "recycled"),
@@ -41,7 +42,7 @@ fn question_words(sources: &[Source]) -> String {
     format!("{share:.1}% of {} doc comments begin with a question word; under 2% is normal", comments.len())
 }
 
-/// Searches whole files, so that names and messages count too.
+/// Counts the remaining uses of project jargon. Searches whole files, so identifiers and string literals count too.
 fn house_words(sources: &[Source]) -> String {
     let mut found: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for source in sources.iter().filter(|source| source.path != file!()) {

@@ -10,7 +10,8 @@ use super::{Source, sources};
 
 const SENTENCES: usize = 75;
 const NAMES: usize = 25;
-/// Shorter sentences and one-word names are almost always clear, and would flatter the result.
+/// Minimum number of words in a sampled sentence. Shorter sentences, like one-word names, are almost always clear and
+/// would make the result look better than it is.
 const MIN_SENTENCE_WORDS: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +22,7 @@ struct Item {
     context: String,
 }
 
-/// Prints the sample for `--seed N`. The same seed and the same tree give the same sample.
+/// Prints a random sample of sentences and names. The same `--seed N` and the same sources give the same sample.
 pub fn run(root: &Path, arguments: &[String]) -> Result<ExitCode> {
     let seed = match arguments {
         [flag, seed] if flag == "--seed" => seed.parse().context("the seed must be a whole number")?,
@@ -41,7 +42,7 @@ fn sentences(source: &Source) -> Vec<Item> {
     for passage in source.passages() {
         let mut previous = "";
         for text in passage.text.split_inclusive(". ").map(str::trim) {
-            // Readers never meet a sentence without the one before it, to which its pronouns may refer.
+            // Show each sentence together with the previous one, because its pronouns may refer to that sentence.
             let before = std::mem::replace(&mut previous, text);
             let after = if before.is_empty() { String::new() } else { format!("\n    follows: {before}") };
             if text.split(' ').count() >= MIN_SENTENCE_WORDS {
@@ -66,7 +67,7 @@ fn names(source: &Source) -> Vec<Item> {
     (1..).zip(source.text.lines()).filter(|_| source.path.ends_with(".rs")).filter_map(declared).collect()
 }
 
-/// Draws items with different texts, each text with the same probability.
+/// Picks `count` random items with distinct texts. A text that occurs several times is no more likely than any other.
 fn draw(items: impl Iterator<Item = Item>, count: usize, mut seed: u64) -> Vec<Item> {
     let mut seen = BTreeSet::new();
     let mut items: Vec<Item> = items.filter(|item| seen.insert(item.text.clone())).collect();

@@ -6,13 +6,13 @@
 use std::path::Path;
 use std::process::Command;
 
-/// Environment variable with the folder of the kits. If it is unset, no kit runs.
+/// Environment variable with the folder of the acceptance test programs (kits). If it is unset, none of them runs.
 pub const VARIABLE: &str = "CONCLAVE_ACCEPTANCE";
 
-/// The kits that Conclave must pass.
+/// Names of the acceptance test programs that Conclave must pass.
 const KITS: [&str; 1] = ["released"];
 
-/// Returns the name and command of each kit in `folder`.
+/// Returns the name and command of each acceptance test program in `folder`.
 pub fn commands(folder: &Path, product: &Path, source: &Path) -> Vec<(&'static str, Command)> {
     let command = |kit: &'static str| {
         let mut command = Command::new("python3");

@@ -82,8 +82,8 @@ fn every_event_kind_prints_as_one_line() {
     }
 }
 
-/// Returns how many updates `print_all` reads from this stream: a batch, `Live`, then two more batches, with two events
-/// per batch.
+/// Runs `print_all` with the stop conditions `end` and returns how many stream elements it reads. The stream has four
+/// elements: a batch of two events, the `Live` marker, and two more such batches.
 async fn taken(end: EndArgs) -> usize {
     let batch = || UpdateKind::Events(EventBatch::of(&[message(b"a", v1::Lane::Durable), v1::Event::default()]));
     let live = || UpdateKind::Live(v1::Live::default());

@@ -12,7 +12,8 @@ use crate::verbs::{body, print};
 const DELIVERY_COLUMNS: [&str; 7] = ["delivery", "send_time", "sender", "priority", "group", "headers", "body"];
 const ITEM_COLUMNS: [&str; 8] = ["item", "attempts", "send_time", "sender", "priority", "group", "standing", "body"];
 
-/// Renders received deliveries. Bodies are printed in full, because an acknowledged item cannot be read again.
+/// Renders received deliveries. Bodies are printed in full, because this may be the last chance to read them:
+/// acknowledged items are deleted.
 pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String> {
     match output {
         Output::Json => print::document(&Value::Array(deliveries.iter().map(delivery_fields).collect())),

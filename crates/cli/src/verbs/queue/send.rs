@@ -75,8 +75,8 @@ fn calls(items: Vec<v1::NewItem>) -> Vec<Vec<v1::NewItem>> {
     calls
 }
 
-/// Returns a row with the position of each sent item. Duplicates have no position, except for the first item when all
-/// are duplicates.
+/// Returns one row per sent item, with the item's position in the queue. A duplicate normally has no position. If all
+/// items are duplicates, the response reports a position for the first one.
 fn rows(count: usize, response: &v1::SendItemsResponse) -> Vec<Vec<Value>> {
     let told = |index: usize| response.duplicates.len() == count && index == 0;
     let mut next = response.first_item;

@@ -53,7 +53,8 @@ pub async fn cancel(client: &Client, output: Output, target: &QueueArgs, items: 
     print::records(output, &["item", "result"], &cancelled(&items, &results))
 }
 
-/// Acknowledges printed deliveries. A stale delivery only causes a warning, because its item will be redelivered.
+/// Acknowledges printed deliveries. If a delivery is stale (its lease was lost), only prints a warning, because its
+/// item will be redelivered.
 pub async fn ack_printed(client: &Client, parent: &str, printed: &[v1::Delivery]) -> Result<()> {
     let printed: Vec<v1::DeliveryId> = printed.iter().filter_map(|delivery| delivery.id).collect();
     for deliveries in printed.chunks(MAX_BATCH_ITEMS) {

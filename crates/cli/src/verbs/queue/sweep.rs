@@ -1,11 +1,11 @@
-//! Moves or purges all items of a queue, one batch per call.
+//! Moves or purges all items of a queue by repeated calls, one batch per call. Such a series of calls is a sweep.
 //!
 //! ```text
 //! call ──items remain──► call … ──goal reached, no progress, or queue empty──► end
 //! ```
 //!
-//! The first reply reports how many items there are, which becomes the goal. Items sent later do not raise the goal, so
-//! a busy sender cannot keep the command running forever.
+//! The first reply reports how many items the queue holds, and that number becomes the goal. Items sent later do not
+//! raise the goal, so a busy sender cannot keep the command running forever.
 
 use std::time::Duration;
 
@@ -42,8 +42,8 @@ pub async fn move_items(
     let swept = sweep("moved", Sweep::new(max, MAX_BATCH_ITEMS as u32), call).await?;
     if to.is_none() && swept.done == 0 {
         let request = v1::GetQueueStatsRequest { name: name(source), ..Default::default() };
-        // The statistics only feed a hint, so ignore errors: a token may be allowed to redrive without being allowed to
-        // read them.
+        // Ignore errors, because the statistics are needed only for a hint. A token that may redrive dead letters may
+        // lack the right to read statistics.
         let stats = client.get_queue_stats(request).await.ok().and_then(|response| response.stats);
         if let Some(hint) = dead_letter_hint(source, stats.unwrap_or_default(), swept.left) {
             eprintln!("{hint}");
@@ -52,7 +52,8 @@ pub async fn move_items(
     print::records(output, &["moved", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// Returns a hint for a redrive that found no dead letters, such as the name of the actual dead-letter queue.
+/// Returns a hint for the user after a redrive moved nothing. For example, the hint names the dead-letter queue if the
+/// user gave the source queue instead.
 fn dead_letter_hint(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
     let QueueArgs { room, queue } = source;
     let v1::QueueStats { dead_letter_queue, dead_count, .. } = stats;
@@ -76,7 +77,7 @@ pub async fn purge(client: &Client, output: Output, target: &QueueArgs, max: Opt
     print::records(output, &["purged", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// Repeats `call` until the sweep is complete. `word` is the verb for progress messages, such as "moved".
+/// Repeats `call` until all items are moved or purged. `word` is the verb for progress messages, such as "moved".
 async fn sweep(
     word: &str,
     mut sweep: Sweep,
@@ -104,7 +105,7 @@ struct Step {
     left: u64,
 }
 
-/// Progress and goal of a move or purge.
+/// Progress of a move or purge, and the number of items at which it ends.
 #[derive(Debug)]
 struct Sweep {
     goal: u64,
@@ -145,8 +146,9 @@ mod tests {
 
     use super::*;
 
-    /// Sweeps a simulated queue of `there` items that gains `sent` items during each call. Returns the total and each
-    /// call's requested count.
+    /// Simulates moving all items out of a queue. The queue starts with `there` items and gains `sent` items during
+    /// each call, and one call moves at most `a_call` items. Returns the totals and the number of items that each call
+    /// requested.
     async fn swept(max: Option<u64>, mut there: u64, sent: u64, a_call: u64) -> (Step, Vec<u32>) {
         let mut asked = Vec::new();
         let call = async |ask: u32| {
@@ -162,14 +164,16 @@ mod tests {
     async fn sweep_ends_when_the_queue_is_empty() {
         assert_eq!(swept(None, 0, 0, 128).await, (Step { done: 0, left: 0 }, vec![128]));
         assert_eq!(swept(None, 300, 0, 128).await, (Step { done: 300, left: 0 }, vec![128, 128, 44]));
-        // With large items, a call processes fewer than requested.
+        // A call may move fewer items than requested, as happens with large items. Here it moves 4 of 6, and a second
+        // call requests the other 2.
         assert_eq!(swept(None, 6, 0, 4).await, (Step { done: 6, left: 0 }, vec![128, 2]));
     }
 
     #[tokio::test]
     async fn sweep_ends_although_new_items_keep_arriving() {
         let (step, asked) = swept(None, 200, 100, 128).await;
-        // Items sent during the first call count towards the goal.
+        // The 100 items that arrive during the first call are moved along with the initial 200. Items that arrive later
+        // are not.
         assert_eq!((step.done, asked), (300, vec![128, 128, 44]));
     }
 

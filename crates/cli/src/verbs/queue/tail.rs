@@ -22,7 +22,8 @@ pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()>
     let parent = name(&tail.target);
     let mut stop = pin!(shutdown_signal());
     let ack = async |printed: &[v1::Delivery]| settle::ack_printed(client, &parent, printed).await;
-    // Handle the stop signal only while waiting for items, so that printed items are always acknowledged first.
+    // React to SIGTERM and SIGINT only while waiting for items. This way, items that were printed are always
+    // acknowledged before the command exits.
     if let Some(max) = tail.max {
         let next = async |left| {
             let request = receive_request(tail, left)?;
@@ -70,7 +71,8 @@ fn consumer(tail: &TailArgs) -> String {
     tail.consumer.as_ref().map(ToString::to_string).unwrap_or_default()
 }
 
-/// Prints and acknowledges deliveries until they end or `max` is reached. `next` is passed the number still wanted.
+/// Prints and acknowledges deliveries until `next` returns no more or `max` have been printed. `next` is called with
+/// the number of deliveries that remain until `max`.
 async fn follow(
     output: Output,
     max: u64,

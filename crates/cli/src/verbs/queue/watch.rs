@@ -63,7 +63,8 @@ async fn follow(
 #[derive(Debug, Default)]
 struct PollState {
     page_token: String,
-    /// Items found by the previous poll, keyed by number and attempts, so that a requeued item counts as new.
+    /// Item number and attempt count of each item that the previous poll found. A requeued item has a higher attempt
+    /// count, so it is printed again.
     before: HashSet<(u64, u32)>,
     found: HashSet<(u64, u32)>,
 }
@@ -104,7 +105,8 @@ mod tests {
         assert_eq!(new_items(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
         assert_eq!(new_items(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
         assert_eq!(new_items(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
-        // A poll of two pages, then a poll that finds a new item ahead of the known ones.
+        // The next poll returns two pages. In the poll after it, the new item 6 is listed before the known items and
+        // must still be reported.
         assert_eq!(new_items(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
         assert_eq!(new_items(&[(5, 0)], ""), (vec![5], String::new()));
         assert_eq!(new_items(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));
