@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_edit_is_noticed() {
+    fn replay_without_the_first_edit_fails_or_gives_another_text() {
         let trace = generate(7, 2_000);
         let mut text = Text::default();
         let mut failed = false;

@@ -107,11 +107,11 @@ async fn a_paper_typed_into_a_document_survives_a_leader_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn source_code_typed_into_a_document_survives_the_loss_of_its_host() {
+async fn source_code_typed_into_a_document_survives_a_leader_kill() {
     type_and_compare("component", by_one_author(trace::load("sveltecomponent", 18_000).expect("a trace"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_authors_of_one_document_converge_through_the_loss_of_its_host() {
+async fn two_authors_of_one_document_converge_despite_a_leader_kill() {
     type_and_compare("friends", trace::load_concurrent("friendsforever", 20_000).expect("a trace")).await;
 }

@@ -41,7 +41,7 @@ async fn an_editing_trace_sent_through_a_queue_survives_a_leader_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sixty_four_sessions_each_keep_their_own_order_through_the_loss_of_a_host() {
+async fn sixty_four_sessions_each_keep_their_send_order_despite_a_leader_kill() {
     const SESSIONS: usize = 64;
     const EDITS: usize = 1_500;
     with_cluster(|cluster| async move {

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn send_gives_up_calls_that_are_too_late() {
+    async fn calls_not_started_by_the_catch_up_deadline_count_as_unsent() {
         let begun = Instant::now();
         let shared = Shared::new(BATCH, begun);
         let (give, dues) = mpsc::channel(8);

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn one_leader_loss_misses_max_latency_and_election_targets_but_not_p99() {
+    fn leader_loss_fails_the_max_latency_and_election_targets_but_meets_p99() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(5)));
         calls.fail(Duration::from_secs(2), Failure::OutcomeUnknown("the leader was lost".to_owned()));

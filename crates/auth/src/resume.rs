@@ -105,7 +105,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_forged_changed_or_cut_token_is_refused() {
+    fn forged_modified_or_truncated_resume_token_is_rejected() {
         let signed = token().sign(&SECRET);
         assert!(ResumeToken::verify(&[8; 32], &signed).is_err());
         for at in 0..signed.len() {

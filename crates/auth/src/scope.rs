@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_section_is_denied_and_an_empty_one_has_its_defaults() {
+    fn absent_grant_section_denies_access_and_empty_section_grants_defaults() {
         assert_eq!(rights("{}"), Rights::default());
         let rooms = rights(r#"{"rooms": {}}"#);
         assert_eq!(rooms.rooms, RoomRights { read: true, write: false, list: true });

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_signed_with_another_secret_are_forged() {
+    fn claims_signed_with_another_secret_are_rejected_as_forged() {
         let signed = sign_claims(&[8; 32], &claims(), NOW);
         assert_eq!(verify_claims(&SECRET, &signed, NOW), Err(ClaimsError::Forged));
     }

@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn thousand_replies_that_have_arrived_are_taken_in_one_poll() {
+    async fn thousand_ready_replies_all_complete_in_one_poll() {
         let reply = |_| {
             let (reply, receiver) = oneshot::channel();
             refuse(reply, ClientError::closed());
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stream_of_a_dropped_session_is_reset_and_not_ended() {
+    async fn dropping_a_session_resets_its_stream_instead_of_ending_it_cleanly() {
         let shared = Arc::new(Shared::new(WindowLimits { frames: 1, bytes: 1 }));
         let mut frames = shared.begin("rooms/a");
         let hello = futures::StreamExt::next(&mut frames).await;

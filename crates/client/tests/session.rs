@@ -102,7 +102,7 @@ async fn superseded_session_is_not_resumed() {
 }
 
 #[tokio::test]
-async fn resume_timeout_fails_only_sent_frames_with_outcome_unknown() {
+async fn reconnect_timeout_reports_outcome_unknown_only_for_frames_already_sent() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -157,7 +157,7 @@ async fn consumer_repeats_its_original_request_after_losing_its_host() {
 }
 
 #[tokio::test]
-async fn reconnecting_stream_waits_for_a_leader_when_it_is_opened_without_one() {
+async fn reconnecting_stream_opened_without_a_leader_waits_for_one() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -173,7 +173,7 @@ async fn reconnecting_stream_waits_for_a_leader_when_it_is_opened_without_one() 
 }
 
 #[tokio::test]
-async fn reconnecting_stream_waits_when_the_cluster_is_overloaded_as_it_is_opened() {
+async fn reconnecting_stream_retries_if_opening_fails_with_overloaded() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();

@@ -267,7 +267,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn feature_level_is_not_raised_if_a_node_joined_after_all_were_asked() {
+    fn feature_level_is_not_raised_if_a_node_joined_after_the_hosts_were_probed() {
         let table = founded();
         let (node, address, zone) = (NodeUuid([4; 16]), "host-4:7000".into(), "b".into());
         let joined = changed(Some(&table), &MetaCommand::RegisterNode { node, address, zone, store: 1 });
@@ -289,7 +289,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_second_cluster_is_refused() {
+    fn bootstrap_with_another_cluster_id_is_refused() {
         let table = founded();
         let other = Bootstrap { cluster: ClusterUuid([1; 16]), ..bootstrap() };
         let refused = apply(Some(&table), &MetaCommand::Bootstrap(Box::new(other)));
@@ -322,7 +322,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn node_can_change_its_address_but_not_take_another_nodes() {
+    fn node_can_change_its_address_unless_another_node_has_it() {
         let table = founded();
         let node = NodeUuid([1; 16]);
         let register =

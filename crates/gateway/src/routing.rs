@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn led_elsewhere_needs_another_host_and_a_newer_term() {
+    fn leader_change_is_reported_only_for_another_host_in_a_newer_term() {
         let (router, _) = router();
         router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
         router.confirm(SHARD, node(1));

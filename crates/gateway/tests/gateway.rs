@@ -268,7 +268,7 @@ async fn invalid_first_frame_ends_the_session_with_the_matching_reason() {
 }
 
 #[tokio::test]
-async fn calls_find_the_leader_wherever_it_is() {
+async fn unary_calls_reach_the_new_leader_after_a_leader_change() {
     let mut edge = Edge::start().await;
     let client = edge.client().await;
     let get = || client.get_room(GetRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() });
@@ -344,7 +344,7 @@ async fn rooms_of_all_shards_are_listed_page_by_page() {
 }
 
 #[tokio::test]
-async fn tokens_are_checked_before_anything_else() {
+async fn calls_with_bad_tokens_are_rejected_before_reaching_a_host() {
     let edge = Edge::start().await;
     let get = |token: String| {
         let address = edge.address.clone();

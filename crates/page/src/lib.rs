@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn no_file_names_another_host() {
+    fn page_assets_contain_no_external_urls() {
         let page = std::str::from_utf8(ASSETS[0].bytes).unwrap();
         let style = std::str::from_utf8(ASSETS[2].bytes).unwrap();
         assert!(!page.contains("://") && !style.contains("://"));

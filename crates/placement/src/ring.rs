@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_does_not_depend_on_the_order_of_nodes() {
+    fn ring_order_does_not_depend_on_the_input_order_of_nodes() {
         let (up, down) = (ring(0..9), ring((0..9).rev()));
         assert!((0..256).all(|shard| up.candidates(ShardId(shard)) == down.candidates(ShardId(shard))));
     }
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heavier_node_is_first_more_often() {
+    fn node_with_higher_weight_is_preferred_by_more_shards() {
         let ring = Ring::new([(node(1), 1), (node(2), 1), (node(3), 4)]);
         let first = (0..1_024).filter(|shard| ring.candidates(ShardId(*shard))[0] == node(3)).count();
         assert!((560..800).contains(&first), "{first}");

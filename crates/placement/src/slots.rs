@@ -74,12 +74,12 @@ mod tests {
     }
 
     #[test]
-    fn slot_depends_on_the_boundary_between_project_and_room() {
+    fn moving_characters_between_project_and_room_name_changes_the_slot() {
         assert_ne!(slot_of("ab", "c"), slot_of("a", "bc"));
     }
 
     #[test]
-    fn shards_are_contiguous_and_equal() {
+    fn shards_cover_contiguous_slot_ranges_of_equal_size() {
         for shift in 0..=12 {
             let count = 1 << shift;
             for slot in 0..SLOTS {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn rooms_spread_over_shards() {
+    fn rooms_are_distributed_evenly_across_shards() {
         let mut rooms = [0_u32; 16];
         for number in 0..16_000 {
             rooms[shard_of(Slot(slot_of("demo", &format!("room-{number}"))), 16).0 as usize] += 1;

@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn appended_no_create_overrides_the_request() {
+    fn appending_create_false_overrides_the_requests_create_field() {
         let asked = v1::OpenDocumentRequest { name: "x".to_owned(), create: Some(true), ..Default::default() };
         let again = [asked.encode_to_vec(), NO_CREATE.to_vec()].concat();
         let expected = v1::OpenDocumentRequest { create: Some(false), ..asked };

@@ -287,7 +287,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_document_update_is_encoded_as_generated_code_does(
+        fn document_update_event_encoding_matches_generated_code(
             revision in prop_oneof![Just(0), any::<u64>()],
             time in prop::option::of(prop_oneof![Just(0), Just(1_000), 0..u64::MAX / 2].prop_map(Timestamp)),
             participant in "[a-zä]{0,20}",
@@ -314,7 +314,7 @@ mod tests {
         }
 
         #[test]
-        fn a_message_is_encoded_as_generated_code_does(
+        fn message_event_encoding_matches_generated_code(
             revision in prop_oneof![Just(0), any::<u64>()],
             body in prop::collection::vec(any::<u8>(), 0..200),
             to in prop::collection::vec("[a-z]{1,9}", 0..3),

@@ -242,7 +242,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_parsed_or_refused(text: String) {
+        fn parsing_arbitrary_text_fails_or_round_trips(text: String) {
             if let Ok(path) = text.parse::<QueuePath>() {
                 prop_assert_eq!(path.to_string(), text.clone());
             }

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_status_has_no_reason() {
+    fn status_with_unknown_domain_or_reason_has_no_error_reason() {
         assert_eq!(reason_of(&Status::unavailable("connection reset")), None);
         let foreign = ErrorDetails::with_error_info("ROOM_NOT_FOUND", "example.com", HashMap::new());
         assert_eq!(reason_of(&Status::with_error_details(Code::NotFound, "", foreign)), None);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_hint_is_given_only_when_there_is_one() {
+    fn not_leader_error_names_the_leader_only_if_it_is_known() {
         let known = metadata_of(&ApiError::not_leader(Some("127.0.0.1:7000"), 4).into());
         assert_eq!((known["leader"].as_str(), known["term"].as_str()), ("127.0.0.1:7000", "4"));
         assert!(!metadata_of(&ApiError::not_leader(None, 4).into()).contains_key("leader"));

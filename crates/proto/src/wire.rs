@@ -171,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_read_as_prost_reads_them(value: u64, bytes in prop::collection::vec(any::<u8>(), 0..12)) {
+        fn varint_decoding_matches_prost(value: u64, bytes in prop::collection::vec(any::<u8>(), 0..12)) {
             let mut encoded = Vec::new();
             encode_varint(value, &mut encoded);
             prop_assert_eq!(Fields::of(&encoded).varint(), Ok(value));

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn entries_carry_the_commit_once_the_delay_is_over() {
+    async fn append_announces_the_commit_index_once_the_delay_has_passed() {
         let mut follower = Follower::new().await;
         follower.send(Some(3), 2);
         assert_eq!(follower.next().await.0, 1);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn entries_that_are_committed_already_carry_their_commit() {
+    async fn append_of_already_committed_entries_announces_the_commit_at_once() {
         let mut follower = Follower::new().await;
         follower.send(Some(2), 2);
         assert_eq!(follower.next().await, (2, Duration::ZERO));

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn keep_from_retains_about_the_requested_bytes() {
+    fn oldest_index_to_keep_retains_about_the_requested_bytes() {
         let milestones = of(0..10);
         assert_eq!(milestones.bytes(), 10 * HALF);
         assert_eq!(milestones.keep_from(4 * HALF), Some(4));

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn forget_missing_evicts_entries_of_missing_records() {
+    fn eviction_removes_cache_entries_of_missing_records() {
         let mut cache = Cache::default();
         assert_eq!(get(&mut cache, 1), None);
         cache.follow(2, None);

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_state_stops_the_replica() {
+    fn room_header_with_unknown_state_or_version_fails_to_decode() {
         assert!(RoomHeader::decode(vec![2, 1, 1, 1, 1, 1, 1, 1, 1].into()).is_ok());
         assert!(RoomHeader::decode(vec![2, 9, 1, 1, 1, 1, 1, 1, 1].into()).is_err());
         assert!(RoomHeader::decode(vec![3, 1, 1, 1, 1, 1, 1, 1, 1].into()).is_err());

@@ -266,7 +266,7 @@ mod tests {
     use crate::room::RoomHeader;
 
     #[test]
-    fn a_newer_schema_stops_the_shard() {
+    fn opening_state_with_a_newer_schema_version_fails() {
         let mut tables = crate::memory::MemoryTables::default();
         Tables::put(&mut tables, Keys::new(GroupId(1)).shard(), vec![3, 0, 1, 0]);
         assert!(State::new(GroupId(1), &tables, Warm::default()).is_err());

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_fails_its_checksum_is_refused() {
+    fn synced_file_with_a_bad_checksum_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         create_manifest(folder.path());
         let whole = Synced { sequence: 7, manifest: ManifestMark { number: 1, length: 0, checksum: 0 } };

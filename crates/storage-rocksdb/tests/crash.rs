@@ -109,7 +109,7 @@ impl Running {
 }
 
 #[test]
-fn kill_keeps_synced_writes_and_clean_stop_keeps_all_writes() {
+fn killed_store_keeps_synced_writes_and_clean_stop_keeps_all_writes() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     let killed = copy(running.folder.path());
@@ -120,7 +120,7 @@ fn kill_keeps_synced_writes_and_clean_stop_keeps_all_writes() {
 }
 
 #[test]
-fn a_power_cut_leaves_a_prefix_that_holds_all_that_was_synced() {
+fn power_cut_keeps_a_prefix_of_writes_including_all_synced_ones() {
     let running = Running::new();
     let (synced, written) = (running.synced, running.written);
     let mut kept = Vec::new();
@@ -158,7 +158,7 @@ fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
 }
 
 #[test]
-fn a_log_cut_below_the_synced_point_is_refused() {
+fn store_whose_wal_is_truncated_before_the_synced_position_fails_to_open() {
     let running = Running::new();
     let synced = running.synced;
     for length in [0, synced / 2, synced - 1] {
@@ -175,7 +175,7 @@ fn a_log_cut_below_the_synced_point_is_refused() {
 }
 
 #[test]
-fn damage_in_the_middle_of_the_log_is_refused() {
+fn store_with_corruption_in_synced_wal_records_fails_to_open() {
     let running = Running::new();
     let synced = running.synced;
     for position in [10, synced / 2, synced - 50] {
@@ -187,7 +187,7 @@ fn damage_in_the_middle_of_the_log_is_refused() {
 }
 
 #[test]
-fn damage_after_the_synced_point_only_shortens_the_store() {
+fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
     let running = Running::new();
     let after = running.after_power_cut();
     flip_bit(after.path(), (running.synced + running.written) / 2);
@@ -228,7 +228,7 @@ fn lost_synced_writes_are_still_detected_after_power_cut_recovery() {
 }
 
 #[test]
-fn what_was_staged_before_a_crash_is_removed() {
+fn staging_files_left_by_a_crash_are_removed_on_open() {
     let Running { folder, engine, .. } = Running::new();
     let left = folder.path().join("staging").join("7");
     fs::create_dir_all(&left).unwrap();
@@ -250,7 +250,7 @@ fn opening_a_folder_in_use_fails_with_its_path() {
 }
 
 #[test]
-fn a_snapshot_keeps_the_folder_in_use() {
+fn store_cannot_be_reopened_while_a_snapshot_is_alive() {
     let folder = tempfile::tempdir().unwrap();
     let engine = Arc::new(open(folder.path()).unwrap());
     write(&engine, 0);

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn appended_operations_follow_the_first_ones() {
+    fn appending_a_batch_adds_its_operations_after_the_existing_ones() {
         let tail = three_kinds();
         let mut both = WriteBatch::new();
         both.put(Family::Log, b"1", b"one");

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn only_damage_is_reported() {
+    fn errors_other_than_corruption_are_not_reported_as_damage() {
         let damage = Damage::unattended();
         assert!(damage.reporting(Ok(())).is_ok());
         for error in [

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_bounded() {
+    fn no_metric_has_over_4096_series_or_a_room_project_or_queue_label() {
         let series = |metric: &Metric| -> usize {
             let values = |label: &Label| match label.values {
                 Values::Below(bound) => bound as usize,

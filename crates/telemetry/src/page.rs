@@ -128,7 +128,7 @@ process_cpu_seconds_total 0.25
     }
 
     #[test]
-    fn a_histogram_with_labels_has_them_on_every_line() {
+    fn histogram_labels_appear_on_every_line_of_the_metrics_page() {
         let instruments = GatewayInstruments::default();
         instruments.call_ended("/conclave.v1.RoomService/GetRoom", 0, Duration::from_secs(1));
         let page = text(&Figures::of(&|figures: &mut Figures| instruments.read(figures)));

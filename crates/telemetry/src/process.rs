@@ -67,7 +67,7 @@ mod tests {
     use crate::metric::Metric;
 
     #[test]
-    fn a_name_with_brackets_and_spaces_does_not_shift_the_fields() {
+    fn proc_stat_is_parsed_when_the_process_name_has_parentheses_and_spaces() {
         let text =
             "7 (a) b (c) S 1 7 7 0 -1 4194304 100 0 0 0 30 12 0 0 20 0 9 0 5000 1000000 250 18446744073709551615";
         let expected = Stat { cpu_ticks: 42, threads: 9, start_ticks: 5_000, resident_pages: 250 };

@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn openraft_only_warns_unless_it_is_named() {
+    fn openraft_logs_only_warnings_unless_the_filter_names_it() {
         let says = |filter: &str| wanted(filter).unwrap().to_string();
         assert!(says("info").contains("openraft=warn"));
         assert!(says("debug,conclave_host=trace").contains("openraft=warn"));

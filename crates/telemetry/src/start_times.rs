@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn series_start_time_is_its_first_export_and_resets_after_a_gap() {
+    fn counter_start_time_is_set_at_first_export_and_reset_if_the_series_disappears() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let series = |shard| (metrics::REPLICA_APPLIED.name, vec![LabelValue::Number(shard)]);
         let first = start_times(&figures(&[1]), &StartTimes::new(), at(1));

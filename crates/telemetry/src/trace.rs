@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tracestate_in_several_headers_is_one_list() {
+    fn multiple_tracestate_headers_are_joined_into_one_list() {
         let parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         let mut headers = HeaderMap::new();
         headers.insert("traceparent", HeaderValue::from_static(parent));

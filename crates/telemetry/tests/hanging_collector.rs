@@ -15,7 +15,7 @@ const CALLS: usize = 20_000;
 const SOON: Duration = Duration::from_secs(9);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hanging_collector_slows_nothing() {
+async fn unresponsive_collector_does_not_block_traced_calls() {
     // The listener never calls `accept`, but the kernel still completes the connection.
     let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let collector = format!("http://{}", hanging.local_addr().unwrap());

@@ -180,7 +180,7 @@ async fn slow_group_answers_busy_without_blocking_other_groups() {
 }
 
 #[tokio::test]
-async fn the_senders_queue_is_bounded() {
+async fn calls_beyond_the_send_queue_limit_are_refused_as_busy() {
     let connect_timeout = Duration::from_millis(200);
     let options = PeerTransportOptions { queue_frames: 64, connect_timeout, ..PeerTransportOptions::default() };
     let ann = Node::start(ANN, 0, options).await;
@@ -205,7 +205,7 @@ async fn call_that_reaches_the_wrong_node_is_refused() {
 }
 
 #[tokio::test]
-async fn other_clusters_are_refused() {
+async fn call_from_a_node_of_another_cluster_is_refused() {
     let bob = Node::start(BOB, 0, PeerTransportOptions::default()).await;
     let listen = || async { TcpListener::bind("127.0.0.1:0").await.unwrap() };
     let stranger = LocalIdentity::new(ANN, [8; 32], None);
@@ -265,7 +265,7 @@ async fn calls_to_a_stopped_peer_fail_fast_and_succeed_after_its_restart() {
 }
 
 #[tokio::test]
-async fn a_moved_node_is_found_by_its_uuid() {
+async fn call_uses_the_current_address_of_the_target_node_uuid() {
     let (ann, bob) = pair().await;
     ann.transport.set_addresses([(BOB, bob.address.to_string())]);
     let old = PeerAddress { node: Some(BOB), address: "127.0.0.1:1".into() };

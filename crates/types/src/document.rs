@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn update_is_new_only_if_it_starts_at_the_documents_clock() {
+    fn update_is_new_only_if_its_first_clock_equals_the_documents_clock() {
         let update = adds(1, 3, 5);
         assert_eq!(fit(&update, &[(1, 3)]), Fit::New);
         for known in [0, 2, 4] {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn update_with_a_missing_dependency_is_a_gap() {
+    fn update_with_a_missing_dependency_cannot_be_applied() {
         let required = vec![RequiredClock { client: YjsClient(2), clock: 7 }];
         let update = UpdateClocks { required, ..adds(1, 0, 1) };
         assert_eq!(fit(&update, &[(2, 6)]), Fit::Gap);

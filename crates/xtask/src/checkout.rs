@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn unrecorded_build_marks_all_sources_as_new() {
+    fn build_outside_xtask_marks_all_sources_as_modified() {
         let folders = Folders::new("unnoted");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         folders.claim("ours");

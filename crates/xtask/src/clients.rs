@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marker_files_distinguish_fetch_failures_from_build_failures() {
+    fn client_build_writes_a_marker_file_for_each_script_that_succeeds() {
         let folder = std::env::temp_dir().join(format!("conclave-clients-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
         for (fetch, build, fetched, built) in

@@ -69,7 +69,7 @@ mod tests {
 
     /// Acts as the watchdog process for the next test. Does nothing when run as a normal test.
     #[test]
-    fn a_script_on_a_leash() {
+    fn watchdog_process_for_the_next_test() {
         if let Ok(script) = std::env::var(SCRIPT) {
             run(&["sh", "-c", &script].map(str::to_owned)).expect("it ends by itself");
         }
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn closing_stdin_kills_a_stopped_descendant_in_another_process_group() {
         let mut leash = Command::new(std::env::current_exe().expect("this test"));
-        leash.args(["--exact", "leash::tests::a_script_on_a_leash", "--nocapture"]);
+        leash.args(["--exact", "leash::tests::watchdog_process_for_the_next_test", "--nocapture"]);
         leash.env(SCRIPT, "setsid sleep 600 & echo; echo started $!; kill -STOP $!; wait");
         leash.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut leash = leash.spawn().expect("started");

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failure_that_names_a_violation_catches_a_bug() {
+    fn injected_bug_counts_as_caught_only_if_the_failing_test_reports_a_violation() {
         assert_eq!(run(101, "    violation: item 3 is lost").violation(), Some("item 3 is lost"));
         assert_eq!(run(101, "Error: the cluster was never born").violation(), None);
         assert_eq!(run(0, "violation: item 3 is lost").violation(), None);

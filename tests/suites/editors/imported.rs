@@ -14,8 +14,8 @@ use crate::scene::{Fixture, play};
 const STAND_IN_EDITS: usize = 20_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn recorded_documents_are_imported_whole() {
-    play("recorded_documents_are_imported_whole", async |scene| {
+async fn first_editor_uploads_a_large_existing_document_completely() {
+    play("first_editor_uploads_a_large_existing_document_completely", async |scene| {
         for (paper, protocol) in [("automerge-paper", Protocol::YWebsocket), ("sveltecomponent", Protocol::Hocuspocus)]
         {
             import(scene, paper, protocol, trace::load(paper, STAND_IN_EDITS)?.into()).await?;

@@ -79,7 +79,7 @@ fn minted_token_has_the_requested_claims() {
 }
 
 #[test]
-fn a_token_of_another_library_is_read() {
+fn token_created_by_another_library_is_accepted() {
     let mut claims = changed(
         "grants",
         json!([
@@ -128,7 +128,7 @@ fn exp_claim_is_required_and_nbf_claim_is_enforced() {
 }
 
 #[test]
-fn times_may_have_a_fraction() {
+fn exp_and_nbf_claims_with_fractional_seconds_are_accepted() {
     // An expiry time with a fraction of a second, as Python's `time.time() + 60` produces, must be accepted.
     let mut claims = changed("exp", json!(1_700_000_060.25));
     claims["nbf"] = json!(1_699_999_999.75);
@@ -141,7 +141,7 @@ fn times_may_have_a_fraction() {
 }
 
 #[test]
-fn a_version_of_any_kind_is_accepted() {
+fn token_with_any_version_claim_is_accepted() {
     for version in [json!(2), json!(null), json!("1.0")] {
         assert!(verify(&hs256(&changed("version", version)), &keys(), NOW).is_ok());
     }
@@ -218,7 +218,7 @@ fn token_signed_with_another_projects_key_is_rejected() {
 }
 
 #[test]
-fn a_critical_header_is_refused() {
+fn token_with_a_crit_header_is_rejected() {
     let header = Header { crit: Some(vec!["exp".into()]), ..Header::new(Algorithm::HS256) };
     assert_eq!(verify(&sign(&header, &plain_claims(), &[1; 32]), &keys(), NOW), Err(TokenError::Invalid));
 }
@@ -258,7 +258,7 @@ fn duplicate_or_malformed_grants_are_rejected() {
 }
 
 #[test]
-fn a_changed_or_cut_token_is_refused() {
+fn modified_or_truncated_token_is_rejected() {
     let token = mint(&key("first", "acme", 1), &spec(), NOW);
     for at in 1..token.len() {
         assert_eq!(verify(&token[..at], &keys(), NOW), Err(TokenError::Invalid), "cut at {at}");

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_are_powers_of_two() {
+    fn shard_count_must_be_a_power_of_two_up_to_4096() {
         for good in [1, 2, 16, 128, 4_096] {
             assert_eq!(shards(&good.to_string()), Ok(good));
         }
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn address_lists_reject_duplicates_port_0_and_bad_lengths() {
+    fn address_list_is_rejected_for_duplicates_port_0_or_invalid_length() {
         assert_eq!(addresses("a:1, b:2").map(|list| list.len()), Ok(2));
         assert!(addresses("").is_err());
         assert!(addresses("a:1,a:1").unwrap_err().contains("twice"));

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn matching_data_folder_gives_peers_and_mismatched_one_is_reported() {
+    fn data_folder_check_returns_other_hosts_or_reports_a_configuration_mismatch() {
         let root = tempfile::tempdir().expect("a folder");
         let hosts = FOUNDERS.split(',').map(str::to_owned).collect();
         let origin = Origin::founder(hosts, "127.0.0.1:7100").expect("a founder");

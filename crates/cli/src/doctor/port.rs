@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn port_check_distinguishes_free_own_foreign_and_unbindable() {
+    async fn port_check_detects_free_port_conclave_node_other_program_and_bind_error() {
         let taken = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listen = Address::loopback(taken.local_addr().expect("an address").port());
         assert_eq!(read(&listen, async { true }).await, Port::Ours);

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn subscription_dropped_early_is_unsubscribed_once_confirmed() {
+    fn subscription_dropped_before_its_confirmation_is_unsubscribed_afterwards() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         assert_eq!(subscriptions.abandon(number), None);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriptions_are_bounded() {
+    fn adding_a_subscription_over_the_limit_fails() {
         let mut subscriptions = Subscriptions::default();
         for _ in 0..MAX_SUBSCRIPTIONS {
             subscriptions.add(Subscribe::default()).expect("room for it");

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_window_waits_for_replies() {
+    fn full_window_sends_nothing_until_a_reply_arrives() {
         let mut window = window(2);
         fill(&mut window, &[Durable; 4]);
         assert_eq!(sent(&mut window), [1, 2]);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledged_never_passes_a_durable_frame_without_a_reply() {
+    fn acknowledged_sequence_stops_before_the_first_unanswered_write() {
         let mut window = window(10);
         fill(&mut window, &[Durable, Durable, Transient, Durable]);
         assert_eq!(sent(&mut window), [1, 2, 3, 4]);
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_in_the_middle_of_sending_loses_nothing() {
+    fn restart_with_a_full_window_sends_all_remaining_frames() {
         let mut window = window(2);
         fill(&mut window, &[Durable; 5]);
         assert_eq!(sent(&mut window), [1, 2]);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_limit_holds_back_all_but_the_first_frame() {
+    fn second_frame_waits_for_a_reply_if_it_would_exceed_the_byte_limit() {
         let mut window = Window::new(WindowLimits { frames: 10, bytes: 15 + 2 * ENVELOPE_BYTES });
         fill(&mut window, &[Durable; 2]);
         assert_eq!(sent(&mut window), [1]);
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn abandoned_frames_say_whether_they_were_sent() {
+    fn abandon_reports_which_writes_were_already_sent() {
         let mut window = window(1);
         fill(&mut window, &[Durable, Durable]);
         assert_eq!(sent(&mut window), [1]);

@@ -26,7 +26,7 @@ fn arrays_nested_100_000_deep_are_refused() {
 }
 
 #[test]
-fn json_nested_deep_is_refused() {
+fn json_nested_deeper_than_64_levels_is_rejected() {
     for (depth, allowed) in [(64, true), (65, false), (10_000, false)] {
         let json = "[".repeat(depth) + &"]".repeat(depth);
         // Encode the length as a varint.

@@ -45,7 +45,7 @@ proptest! {
     }
 
     #[test]
-    fn a_compacted_document_is_the_same_document(seed in any::<u64>(), gc_mode in gc_mode(), cut in 0_usize..80) {
+    fn compaction_preserves_content_clocks_and_deletions(seed in any::<u64>(), gc_mode in gc_mode(), cut in 0_usize..80) {
         let (server, authors) = session(seed, gc_mode, 80);
         let cut = cut.min(server.log.len());
         let base = compact(None, &server.log[..cut], &clocks_of(&server, cut)).expect("compacts");

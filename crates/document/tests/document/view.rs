@@ -56,6 +56,6 @@ fn a_root_element_shows_its_attributes_beside_its_children() {
 }
 
 #[test]
-fn an_empty_document_shows_nothing() {
+fn empty_document_renders_as_an_empty_object() {
     assert_eq!(to_json(None, &[]), Ok(json!({})));
 }

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receive_that_waits_does_not_make_the_ledger_grow() {
+    fn long_waiting_request_does_not_cause_answered_frames_to_pile_up() {
         let mut ledger = ledger();
         ledger.keep(1, FrameClass::Transient, frame(1));
         for sequence in 2..=10_000 {

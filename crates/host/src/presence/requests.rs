@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_has_a_range_and_a_default() {
+    fn presence_lease_length_is_range_checked_and_has_a_default() {
         let lease = |seconds| {
             let lease = Some(prost_types::Duration { seconds, nanos: 0 });
             attaching(&claims(Role::User), None, v1::AttachParticipantRequest { lease, ..asked("") })

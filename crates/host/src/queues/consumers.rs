@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn replace_ends_only_the_named_stream_and_newer_streams_wait() {
+    fn disconnect_ends_only_the_named_stream_and_newer_streams_wait_for_its_placeholder() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "first");
         assert!(consumers.replace(id("ada", "worker"), "another").is_none());

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_left_does_not_swallow_the_wake() {
+    fn wakeup_skips_a_waiter_that_left_and_reaches_the_next() {
         let waiters = Waiters::default();
         drop(waiters.join(room(), &queue()));
         let mut second = waiters.join(room(), &queue());
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_leaves_once_it_is_woken_passes_the_wake_on() {
+    fn woken_waiter_that_leaves_wakes_the_next_waiter() {
         let waiters = Waiters::default();
         let unaware = waiters.join(room(), &queue());
         let mut aware = waiters.join(room(), &queue());
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn pass_on_wakes_each_later_waiter_once_and_keeps_the_place() {
+    fn forwarded_wakeup_reaches_each_later_waiter_once_and_waiters_keep_their_order() {
         let waiters = Waiters::default();
         let mut places = [0, 1, 2].map(|_| waiters.join(room(), &queue()));
         waiters.wake_one(room(), &queue());

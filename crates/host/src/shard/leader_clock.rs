@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn slewing_is_bounded_by_a_tenth_and_never_goes_back() {
+    fn clock_correction_is_at_most_a_tenth_of_elapsed_time_and_time_never_decreases() {
         let start = Timestamp(10 * HOUR_MS);
         let mut ahead = LeaderClock::start(Timestamp(0), start, start, secs(0));
         assert_eq!(ahead.stamp(secs(10), start.plus_ms(HOUR_MS)), start.plus_ms(11_000));

@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_small_entry_of_leases_and_acks_may_wait() {
+    fn only_a_small_entry_of_leases_and_acks_may_wait_for_a_send() {
         let acks = |commands| {
             let mut acks = proposal(commands);
             let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };

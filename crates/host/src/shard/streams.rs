@@ -91,7 +91,7 @@ mod tests {
     const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 
     #[test]
-    fn a_newer_attachment_ends_the_older_stream() {
+    fn newer_stream_of_a_session_ends_its_older_stream() {
         let streams = Streams::default();
         let older = streams.join(SESSION, ROOM, AttachmentNumber(1));
         let newer = streams.join(SESSION, ROOM, AttachmentNumber(2));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_attachment_that_arrives_late_ends_itself() {
+    fn older_session_stream_that_joins_after_a_newer_one_is_ended() {
         let streams = Streams::default();
         let newer = streams.join(SESSION, ROOM, AttachmentNumber(2));
         let older = streams.join(SESSION, ROOM, AttachmentNumber(1));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn stream_is_superseded_only_by_a_higher_attachment_number() {
+    fn session_stream_is_ended_only_by_a_stream_with_a_higher_number() {
         let streams = Streams::default();
         let stream = streams.join(SESSION, ROOM, AttachmentNumber(2));
         streams.supersede(SESSION, AttachmentNumber(2));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_deleted_rooms_streams_end() {
+    fn deleting_a_room_ends_only_its_own_session_streams() {
         let streams = Streams::default();
         let other_room = RoomUid { number: RoomNumber(2), ..ROOM };
         let gone = streams.join(SESSION, ROOM, AttachmentNumber(1));

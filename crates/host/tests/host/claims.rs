@@ -47,7 +47,7 @@ async fn calls_without_genuine_claims_are_refused() {
 }
 
 #[tokio::test]
-async fn claims_expire_with_the_participants_token() {
+async fn signed_claims_are_refused_after_the_participants_token_expires() {
     let (cluster, ada) = with_room().await;
     let ended = ada.claiming(Claims { expires: Timestamp(1_000), ..cluster.claims("ada") });
     assert_eq!(refusal(ended.get_room("lab").await), ErrorReason::TokenExpired);

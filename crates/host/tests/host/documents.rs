@@ -245,7 +245,7 @@ async fn documents_are_listed_by_path_renamed_and_deleted() {
 }
 
 #[tokio::test]
-async fn a_token_reaches_only_the_paths_it_names() {
+async fn token_grants_access_only_to_the_document_paths_it_names() {
     let (cluster, ada) = lab().await;
     let name = |path: &str| format!("rooms/lab/documents/{path}");
     for path in ["notes/a", "notes/b", "private/a", "shown"] {

@@ -147,7 +147,7 @@ fn change_of(event: v1::Event) -> v1::ParticipantChange {
 }
 
 #[tokio::test]
-async fn watchers_get_a_snapshot_and_then_the_differences() {
+async fn presence_watcher_gets_a_snapshot_and_then_changes() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let (bob, eve) = (ada.claiming(cluster.claims("bob")), ada.claiming(cluster.claims("eve")));

@@ -154,7 +154,7 @@ async fn waiter_that_half_closed_and_then_disconnected_leases_no_item() {
 }
 
 #[tokio::test]
-async fn a_receive_ends_empty_after_its_wait() {
+async fn receive_returns_no_items_when_its_wait_times_out() {
     let (_cluster, ada) = with_queue().await;
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, Duration::from_millis(50), LEASE));

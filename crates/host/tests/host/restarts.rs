@@ -89,7 +89,7 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
 }
 
 #[tokio::test]
-async fn a_power_cut_amid_sends_loses_none_that_was_answered() {
+async fn power_failure_during_sends_loses_no_acknowledged_item() {
     let mut cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -39,7 +39,7 @@ async fn deleting_a_room_ends_its_streams_and_frees_its_name() {
 }
 
 #[tokio::test]
-async fn deleting_a_room_leaves_the_others_alone() {
+async fn deleting_a_room_does_not_affect_other_rooms() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -19,7 +19,7 @@ async fn call_for_a_shard_on_another_host_fails_with_stale_epoch() {
 }
 
 #[tokio::test]
-async fn a_follower_names_the_leader() {
+async fn call_to_a_follower_is_refused_with_the_leaders_address() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, _) = cluster.with_room("lab", "ada").await;
     let follower = cluster.caller((leader + 1) % 3, "ada").await;

@@ -73,7 +73,7 @@ async fn stored_results_are_dropped_only_once_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_newer_attachment_ends_the_older_stream_and_fences_its_frames() {
+async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frames() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -225,7 +225,7 @@ async fn protocol_violation_ends_the_stream_with_a_specific_error() {
 }
 
 #[tokio::test]
-async fn a_closed_session_still_gets_every_reply() {
+async fn session_gets_all_pending_replies_after_closing_its_request_stream() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

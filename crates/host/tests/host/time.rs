@@ -41,7 +41,7 @@ async fn host_whose_clock_starts_two_hours_ahead_does_not_skew_timestamps() {
 }
 
 #[tokio::test]
-async fn a_leaders_wall_clock_that_jumps_moves_no_lease() {
+async fn jump_of_the_leaders_wall_clock_does_not_change_lease_expiry() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     let (_, before) = stamped(&cluster, &ada).await;

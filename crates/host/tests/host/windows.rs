@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, ONE_HOST};
 const JOBS: &str = "rooms/lab/queues/jobs";
 
 #[tokio::test]
-async fn a_frame_above_the_window_is_refused_and_acknowledging_opens_it_again() {
+async fn frame_beyond_the_window_is_refused_until_earlier_frames_are_acknowledged() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -31,7 +31,7 @@ async fn a_frame_above_the_window_is_refused_and_acknowledging_opens_it_again() 
 }
 
 #[tokio::test]
-async fn a_frame_refused_by_the_window_is_not_applied_when_it_comes_after_a_later_one() {
+async fn frame_refused_for_a_full_window_is_not_applied_when_resent_after_a_later_frame() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

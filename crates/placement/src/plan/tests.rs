@@ -82,7 +82,7 @@ fn assert_sound(input: &PlanInput, plan: &Plan) {
 
 proptest! {
     #[test]
-    fn every_shard_has_its_replicas_and_no_node_too_many(input in cluster()) {
+    fn every_shard_is_fully_replicated_and_no_node_exceeds_its_load_bound(input in cluster()) {
         assert_sound(&input, &planned(&input));
     }
 
@@ -161,7 +161,7 @@ fn load_bound_takes_priority_over_zone_spread() {
 }
 
 #[test]
-fn replicas_move_apart_when_zones_are_named() {
+fn replicas_spread_across_zones_once_nodes_are_given_zones() {
     let nodes = |zone: fn(u8) -> &'static str| (0..6_u8).map(|number| up(number, zone(number))).collect::<Vec<_>>();
     let before = planned(&input(nodes(|_| ""), 64));
     let zoned = nodes(|number| ["a", "b", "c"][usize::from(number) % 3]);
@@ -198,7 +198,7 @@ fn leaving_node_is_assigned_no_replicas() {
 }
 
 #[test]
-fn a_heavier_node_holds_more() {
+fn node_with_higher_weight_gets_more_replicas() {
     let mut nodes: Vec<_> = (0..6_u8).map(|number| up(number, "")).collect();
     nodes[0].weight = 3;
     let loads = loads(&planned(&input(nodes, 256)));
@@ -207,7 +207,7 @@ fn a_heavier_node_holds_more() {
 }
 
 #[test]
-fn impossible_input_is_refused() {
+fn planning_fails_for_invalid_nodes_shard_count_or_replication() {
     let nobody = input(Vec::new(), 4);
     assert_eq!(plan(&nobody), Err(PlanError::NoNode { shard: ShardId(0) }));
     let nodes = || vec![up(1, "")];

@@ -181,7 +181,7 @@ async fn local_write_whose_closure_fails_writes_nothing() {
 }
 
 #[tokio::test]
-async fn keys_that_are_not_local_are_refused() {
+async fn local_write_outside_the_local_key_range_is_refused() {
     let range = |from: &[u8], to: &[u8]| KeyRange { from: from.to_vec(), to: to.to_vec() };
     let foreign: [fn(&mut WriteBatch); 4] = [
         |writes| writes.put(Family::State, [0, 5, 5, 1], b""),
@@ -205,7 +205,7 @@ async fn keys_that_are_not_local_are_refused() {
 }
 
 #[tokio::test]
-async fn a_write_that_fails_stops_the_node() {
+async fn failed_local_write_is_fatal_for_the_log_writer() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
     let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = replica_on(Arc::new(engine));

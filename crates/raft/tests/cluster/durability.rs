@@ -59,7 +59,7 @@ async fn acknowledged_entries_survive_the_leader_s_power_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledged_entries_survive_a_power_cut_of_all() {
+async fn acknowledged_entries_survive_a_power_cut_of_all_hosts() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
     let proposing = keep_proposing(cluster.group(leader), "first");

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::harness::{Cluster, TIMEOUT, peer, propose};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_is_initialized_once() {
+async fn initializing_a_group_a_second_time_is_refused() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     cluster.propose("first").await;
     assert!(cluster.group(1).is_initialized().await);
@@ -20,7 +20,7 @@ async fn a_group_is_initialized_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_moves_without_an_election_timeout() {
+async fn leadership_transfer_is_faster_than_an_election() {
     let cluster = Cluster::start(3, RaftOptions::default()).await;
     cluster.propose("first").await;
     let (before, _) = cluster.leader().await;
@@ -36,7 +36,7 @@ async fn leadership_moves_without_an_election_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_moves_while_proposals_come_in() {
+async fn leadership_transfer_succeeds_during_concurrent_proposals() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (before, _) = cluster.leader().await;
     let group = cluster.group(before);
@@ -98,7 +98,7 @@ async fn reconnecting_follower_does_not_depose_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_sees_everything_acknowledged_before() {
+async fn read_after_the_barrier_sees_all_acknowledged_writes() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     for round in 0..20 {
         let index = cluster.propose(&format!("{round}")).await;

@@ -47,7 +47,7 @@ async fn local_write_reaches_other_replicas_only_through_snapshots() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_local_write_survives_once_something_after_it_is_durable() {
+async fn local_write_survives_a_power_cut_once_a_later_entry_is_synced() {
     let mut cluster = Cluster::start(1, RaftOptions::for_tests()).await;
     cluster.propose("first").await;
     write_note(&cluster.group(1), b"noted").await.expect("the replica runs");

@@ -35,7 +35,7 @@ async fn learner_can_replace_a_voter() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_for_another_replica_is_refused() {
+async fn call_addressed_to_an_unknown_replica_is_refused() {
     use conclave_raft::{PeerCall, PeerError};
     let cluster = Cluster::start(1, RaftOptions::for_tests()).await;
     let handler = cluster.network.handler(1);

@@ -19,7 +19,7 @@ async fn a_proposal_reaches_every_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_of_one_commits_alone() {
+async fn single_replica_group_commits_without_peers() {
     let cluster = Cluster::start(1, RaftOptions::for_tests()).await;
     let index = cluster.propose("alone").await;
     assert_eq!(cluster.ledger(1), [(index, Bytes::from("alone"))]);
@@ -41,7 +41,7 @@ async fn proposal_to_a_follower_fails_with_a_leader_hint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proposal_bound_to_an_earlier_leadership_is_refused() {
+async fn proposal_bound_to_an_earlier_leader_term_is_refused() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (first, earlier) = cluster.leader().await;
     cluster.group(first).transfer_leader().await.expect("followers have the whole log");

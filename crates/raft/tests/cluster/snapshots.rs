@@ -139,7 +139,7 @@ async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_of_many_parts_arrives_whole() {
+async fn snapshot_of_many_parts_is_transferred_completely() {
     let options = RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..RaftOptions::for_tests() };
     let mut cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;

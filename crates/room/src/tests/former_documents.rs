@@ -56,7 +56,7 @@ fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
 }
 
 #[test]
-fn old_cursor_is_detected_when_the_document_at_its_path_was_replaced() {
+fn watcher_resuming_from_an_old_revision_learns_that_the_document_was_replaced() {
     let mut shard = Shard::with_room();
     let followed_former = |shard: &Shard, up_to| {
         read::followed_former_document(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
@@ -210,7 +210,7 @@ fn records_of_deleted_documents_are_limited_per_room() {
 }
 
 #[test]
-fn deletion_reads_a_bounded_number_of_former_documents() {
+fn deleting_a_document_reads_a_bounded_number_of_earlier_deletion_records() {
     let mut shard = with_deleted_documents(10_000);
     shard.run(push("d", &[(1_000, 0, 1)]));
     let read = shard.reads_of_command(delete_document("d"));
@@ -218,7 +218,7 @@ fn deletion_reads_a_bounded_number_of_former_documents() {
 }
 
 #[test]
-fn deletion_reads_a_bounded_number_of_clients() {
+fn deleting_a_document_reads_a_bounded_number_of_yjs_client_ids() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (0..50_000).map(|client| (client, 0, 1)).collect();
     shard.run(push("d", &many));

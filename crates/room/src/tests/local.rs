@@ -99,7 +99,7 @@ fn compaction_result_based_on_stale_state_is_refused() {
 }
 
 #[test]
-fn compaction_up_to_a_rename_counts_every_update() {
+fn compaction_up_to_a_rename_revision_records_the_correct_update_count() {
     let mut shard = shard_with(2);
     shard.run(rename_document("d", "e"));
     assert!(swap(&mut shard, b"x", 4));

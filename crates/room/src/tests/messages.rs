@@ -116,7 +116,7 @@ fn messages_over_the_age_limit_are_trimmed() {
 }
 
 #[test]
-fn log_over_its_count_limit_is_trimmed_before_the_age_limit() {
+fn exceeding_the_count_limit_schedules_a_trim_earlier_than_the_age_limit() {
     let mut shard = Shard::with_room();
     shard.run(retain(MessageRetention { max_age_ms: Some(60 * MINUTE), ..at_most(1) }));
     shard.run(post("a"));

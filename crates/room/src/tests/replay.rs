@@ -373,7 +373,7 @@ fn assert_same_state_for_any_split(steps: &[Step]) -> Result<(MemoryTables, Memo
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
     #[test]
-    fn division_into_entries_and_batches_changes_nothing(steps in prop::collection::vec(step(), 1..80)) {
+    fn state_is_the_same_however_commands_are_split_into_entries_and_batches(steps in prop::collection::vec(step(), 1..80)) {
         let (whole, divided) = assert_same_state_for_any_split(&steps)?;
         for number in 1..4 {
             let room = RoomUid { slot: SLOT, number: RoomNumber(number) };

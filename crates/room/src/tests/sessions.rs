@@ -122,7 +122,7 @@ fn a_session_belongs_to_one_participant_and_one_room() {
 }
 
 #[test]
-fn a_resumed_session_without_a_record_fences_its_old_stream() {
+fn resuming_a_session_without_a_stored_record_blocks_frames_of_its_old_stream() {
     let mut shard = Shard::with_room();
     shard.wait(MINUTE);
     assert_eq!(shard.run(attach(1, START, true)), attached(2));
@@ -184,7 +184,7 @@ fn lease_frame_does_not_use_up_its_sequence_number() {
 }
 
 #[test]
-fn sessions_do_not_share_sequences() {
+fn different_sessions_can_use_the_same_sequence_number() {
     let mut shard = Shard::with_room();
     let mut other = frame(1, 0, send(&["b"]));
     let Origin::Session(session_frame) = &mut other.origin else { unreachable!() };

@@ -109,7 +109,7 @@ fn automatic_version_is_created_only_after_new_updates() {
 }
 
 #[test]
-fn a_deleted_version_is_gone_and_the_others_are_not() {
+fn deleting_a_version_leaves_the_other_versions() {
     let mut shard = Shard::with_room();
     write(&mut shard, "a");
     shard.run(save("d", "one"));

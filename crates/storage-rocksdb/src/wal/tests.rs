@@ -224,7 +224,7 @@ fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
 
 /// A slow disk blocks only the thread that syncs, not the writers.
 #[test]
-fn a_record_is_added_while_the_disk_syncs() {
+fn adding_a_wal_record_does_not_wait_for_a_running_sync() {
     static TURN: Mutex<()> = Mutex::new(());
     static BEGUN: AtomicUsize = AtomicUsize::new(0);
     let folder = tempfile::tempdir().unwrap();
@@ -250,7 +250,7 @@ fn a_record_is_added_while_the_disk_syncs() {
 }
 
 #[test]
-fn after_a_sync_that_failed_nothing_is_synced_any_more() {
+fn after_a_failed_sync_all_later_syncs_fail() {
     let folder = tempfile::tempdir().unwrap();
     static FAILS: AtomicUsize = AtomicUsize::new(0);
     let once = |_: &File| match FAILS.fetch_add(1, Ordering::Relaxed) {

@@ -154,7 +154,7 @@ fn installed_range_and_earlier_writes_survive_a_crash() {
 }
 
 #[test]
-fn what_was_staged_does_not_outlive_a_crash() {
+fn staged_keys_cannot_be_installed_after_a_crash() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("s old", "1")).unwrap();
     engine.sync().unwrap();
@@ -219,7 +219,7 @@ proptest! {
     /// A crash restores the state after the requested number of unsynced batches, regardless of which views were
     /// created or dropped.
     #[test]
-    fn a_crash_goes_back_to_the_state_after_the_kept_batches(steps in prop::collection::vec(step(), 1..80)) {
+    fn crash_restores_the_state_after_the_last_kept_batch(steps in prop::collection::vec(step(), 1..80)) {
         let engine = Arc::new(MemoryEngine::new());
         // The expected states: the synced one, then one for each later batch.
         let mut states = vec![State::new()];

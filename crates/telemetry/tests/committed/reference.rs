@@ -31,7 +31,7 @@ fn row(metric: &Metric) -> String {
 }
 
 #[test]
-fn the_reference_matches_the_registry() {
+fn documented_metrics_reference_matches_the_registry() {
     // Read the path at run time instead of with `env!`. If checkouts share a target directory, this test may have been
     // compiled in another checkout.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();

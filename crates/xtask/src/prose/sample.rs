@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn draw_depends_only_on_the_seed_and_repeats_no_text() {
+    fn random_sample_depends_only_on_the_seed_and_has_no_duplicates() {
         let item =
             |number: u32| Item { location: String::new(), text: (number % 50).to_string(), context: String::new() };
         let drawn = |count, seed| draw((0..100).map(item), count, seed);

@@ -15,7 +15,7 @@ fn json_of(event: v1::Event) -> Value {
 }
 
 #[test]
-fn message_is_printed_with_its_lane_and_text_body() {
+fn message_is_printed_with_its_durability_and_text_body() {
     let printed = json_of(message(b"hi\nthere", v1::Lane::Durable));
     assert_eq!(
         printed,
@@ -94,7 +94,7 @@ async fn taken(end: EndArgs) -> usize {
 }
 
 #[tokio::test]
-async fn printing_a_stream_stops_at_the_limit_or_at_live() {
+async fn printing_a_stream_stops_at_the_event_limit_or_once_caught_up() {
     assert_eq!(taken(EndArgs { limit: None, until_live: false }).await, 4);
     assert_eq!(taken(EndArgs { limit: None, until_live: true }).await, 2);
     assert_eq!(taken(EndArgs { limit: Some(2), until_live: false }).await, 1);

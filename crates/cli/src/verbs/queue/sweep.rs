@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sweep_ends_when_the_queue_is_empty() {
+    async fn bulk_move_ends_when_the_queue_is_empty() {
         assert_eq!(swept(None, 0, 0, 128).await, (Step { done: 0, left: 0 }, vec![128]));
         assert_eq!(swept(None, 300, 0, 128).await, (Step { done: 300, left: 0 }, vec![128, 128, 44]));
         // A call may move fewer items than requested, as happens with large items. Here it moves 4 of 6, and a second
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sweep_ends_although_new_items_keep_arriving() {
+    async fn bulk_move_ends_although_new_items_keep_arriving() {
         let (step, asked) = swept(None, 200, 100, 128).await;
         // The 100 items that arrive during the first call are moved along with the initial 200. Items that arrive later
         // are not.
@@ -178,13 +178,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sweep_stops_at_max() {
+    async fn bulk_move_stops_at_max() {
         assert_eq!(swept(Some(130), 300, 0, 128).await, (Step { done: 130, left: 170 }, vec![128, 2]));
         assert_eq!(swept(Some(1), 300, 0, 128).await, (Step { done: 1, left: 299 }, vec![1]));
     }
 
     #[tokio::test]
-    async fn sweep_ends_when_a_call_makes_no_progress() {
+    async fn bulk_move_ends_when_a_call_makes_no_progress() {
         assert_eq!(swept(None, 5, 0, 0).await, (Step { done: 0, left: 5 }, vec![128]));
     }
 
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sweep_error_reports_how_many_items_were_moved() {
+    async fn failed_bulk_move_reports_how_many_items_were_moved() {
         let mut calls = 0;
         let call = async |_| {
             calls += 1;

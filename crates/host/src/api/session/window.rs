@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sequences_must_go_up() {
+    fn frame_sequence_number_that_does_not_increase_is_refused() {
         let mut window = Window::default();
         assert!(window.number(Sequence(2)).is_ok());
         assert!(window.number(Sequence(2)).is_err());
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledging_opens_the_window_again() {
+    fn acknowledging_frames_frees_space_in_the_window() {
         let mut window = Window::default();
         for sequence in 1..=MAX_UNACKNOWLEDGED_FRAMES as u64 {
             assert!(window.open(Sequence(sequence), 1).is_ok());
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_bounded_but_one_large_frame_passes() {
+    fn window_limits_bytes_but_accepts_one_large_frame_when_empty() {
         let mut window = Window::default();
         assert!(window.open(Sequence(1), MAX_UNACKNOWLEDGED_BYTES).is_ok());
         assert!(window.open(Sequence(2), 1).is_err());

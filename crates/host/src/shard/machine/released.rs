@@ -12,7 +12,7 @@ const LOG: &[u8] = include_bytes!("released-0.1.0.entries");
 const GROUP: GroupId = GroupId(1);
 
 #[test]
-fn a_log_of_the_first_release_leads_to_the_same_state() {
+fn replaying_a_log_of_the_first_release_produces_that_releases_state() {
     let engine = Arc::new(MemoryEngine::new());
     let mut machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(MachineSignals::default()));
     let (mut rest, mut index) = (LOG, 0);

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_disk_does_not_lengthen_the_wait() {
+    fn lease_waits_at_most_max_wait_for_a_send_even_with_a_slow_disk() {
         let (mut anticipation, now) = after_sends(1_001 * MS, 1_000 * MS);
         assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
     }

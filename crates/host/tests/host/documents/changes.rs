@@ -31,7 +31,7 @@ fn append(text: &str) -> v1::TextEdit {
 }
 
 #[tokio::test]
-async fn server_side_edits_merge_with_an_editors_and_are_one_update_each() {
+async fn each_server_side_edit_is_one_update_and_merges_with_a_yjs_editors_changes() {
     let (_cluster, ada) = lab().await;
     let first = ada.edit_text(vec![append("hello"), append(" world")]).await.unwrap();
     let mut editor = replica(9);

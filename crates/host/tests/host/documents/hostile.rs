@@ -94,7 +94,7 @@ async fn a_mutated_update_is_refused_or_harmless() {
 }
 
 #[tokio::test]
-async fn a_state_vector_that_claims_2_27_clients_is_refused() {
+async fn malformed_or_oversized_state_vector_is_refused() {
     let (_cluster, ada) = lab().await;
     for vector in [&[0x80, 0x80, 0x80, 0x40, 1, 1][..], &[1], &[0xff; 20], &[2, 1, 1, 1, 1]] {
         let request =

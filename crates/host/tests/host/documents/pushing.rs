@@ -63,7 +63,7 @@ async fn duplicate_update_is_acknowledged_but_not_stored_again() {
 }
 
 #[tokio::test]
-async fn an_update_that_only_deletes_is_kept() {
+async fn update_that_only_deletes_content_is_stored() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let before = ada.push(NOTES, author.insert(TEXT, 0, "keep drop").unwrap()).await.unwrap();
@@ -122,7 +122,7 @@ async fn a_session_pushes_into_its_own_room_only() {
 }
 
 #[tokio::test]
-async fn an_update_over_its_limit_is_refused_and_one_below_is_not() {
+async fn update_above_the_size_limit_is_refused_and_one_below_is_accepted() {
     let (_cluster, ada) = lab().await;
     let text = "x".repeat(MAX_UPDATE_BYTES);
     let mut author = replica(1);

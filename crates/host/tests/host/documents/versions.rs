@@ -181,7 +181,7 @@ async fn restore_larger_than_the_update_limit_is_applied_completely() {
 }
 
 #[tokio::test]
-async fn versions_outlive_the_host_that_made_them() {
+async fn document_versions_survive_the_loss_of_the_leader_that_created_them() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut author = replica(1);

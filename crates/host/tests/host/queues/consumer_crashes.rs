@@ -94,7 +94,7 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn worker_with_window_1_processes_other_items_between_crashes() {
+async fn worker_limited_to_one_delivery_processes_other_items_between_crashes() {
     let (_cluster, ada) = with_attempts(3).await;
     ada.send(batch(JOBS, ["one", "deadly", "two", "three"].map(item).to_vec())).await.unwrap();
     let (done, crashes) = ada.empty_queue(1).await;
@@ -120,7 +120,7 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
 }
 
 #[tokio::test]
-async fn crashes_keep_the_order_of_groups() {
+async fn items_of_a_group_stay_in_order_across_worker_crashes() {
     let (_cluster, ada) = with_attempts(1).await;
     let all = [("a", "deadly a"), ("a", "a2"), ("b", "b1"), ("b", "b2"), ("a", "a3"), ("b", "b3")];
     ada.send(batch(JOBS, all.map(|(group, body)| of_group(group, body)).to_vec())).await.unwrap();
@@ -134,7 +134,7 @@ async fn crashes_keep_the_order_of_groups() {
 }
 
 #[tokio::test]
-async fn unreported_crash_costs_no_attempt_and_the_next_one_does() {
+async fn unreported_crash_counts_no_failed_attempt_but_a_reported_crash_does() {
     let (_cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
@@ -161,7 +161,7 @@ async fn late_disconnect_report_of_an_older_stream_is_ignored() {
 }
 
 #[tokio::test]
-async fn restart_of_the_host_costs_no_attempt() {
+async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
     let (mut cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let taken = ada.start_worker("1f", 3).await.take(3).await;
@@ -221,7 +221,7 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
 }
 
 #[tokio::test]
-async fn crash_of_a_worker_with_threads_costs_no_attempt() {
+async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt() {
     let (_cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     // Use long leases, so that all three expire within half a lease length of each other. The host then counts them as
@@ -243,7 +243,7 @@ async fn crash_of_a_worker_with_threads_costs_no_attempt() {
 }
 
 #[tokio::test]
-async fn restarted_receive_fails_earlier_deliveries_of_its_consumer() {
+async fn receive_marked_as_restarted_fails_the_consumers_earlier_deliveries() {
     let (_cluster, ada) = with_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     ada.take_one(WORKER).await;

@@ -299,7 +299,7 @@ async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
 }
 
 #[tokio::test]
-async fn consumers_take_turns() {
+async fn waiting_consumers_receive_items_round_robin() {
     const ITEMS: usize = 60;
     let (_cluster, ada) = with_queue(default_settings()).await;
     let (taken, mut counts) = tokio::sync::mpsc::channel(ITEMS);
@@ -352,7 +352,7 @@ async fn paused_queue_delivers_nothing_to_streams_until_resumed() {
 }
 
 #[tokio::test]
-async fn a_consumer_that_unsubscribed_takes_nothing_more() {
+async fn unsubscribed_consumer_leases_no_more_items() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 10)).await;

@@ -189,7 +189,7 @@ async fn duplicate_message_id_is_skipped_and_reported() {
 }
 
 #[tokio::test]
-async fn a_full_queue_refuses_or_drops_its_oldest() {
+async fn send_to_a_full_queue_is_refused_or_drops_the_oldest_item() {
     let settings = v1::QueueSettings { max_items: Some(2), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     let urgent = v1::NewItem { priority: 1, ..item("urgent") };
@@ -209,7 +209,7 @@ async fn a_full_queue_refuses_or_drops_its_oldest() {
 }
 
 #[tokio::test]
-async fn refusals_are_the_same_by_call_and_by_frame() {
+async fn unary_calls_and_session_frames_are_refused_with_the_same_errors() {
     let (_cluster, ada) =
         with_queue(v1::QueueSettings { state: Some(State::Closed.into()), ..default_settings() }).await;
     ada.create_queue(OTHER, v1::QueueSettings { max_items: Some(1), ..default_settings() }).await.unwrap();

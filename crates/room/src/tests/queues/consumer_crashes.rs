@@ -77,7 +77,7 @@ fn item_waits_for_queue_backoff_after_crash() {
 }
 
 #[test]
-fn after_shared_loss_only_items_that_crash_in_isolation_are_dead_lettered() {
+fn after_a_crash_only_items_that_crash_a_consumer_on_their_own_are_dead_lettered() {
     let is_deadly = |item: u64| item == 3 || item == 8;
     let mut shard = sent(attempts(1), 10);
     assert_eq!(streamed(&mut shard, "w", 10).len(), 9);
@@ -99,7 +99,7 @@ fn after_shared_loss_only_items_that_crash_in_isolation_are_dead_lettered() {
 }
 
 #[test]
-fn busy_consumer_receives_ready_items_and_no_suspects() {
+fn busy_consumer_receives_ready_items_but_no_item_suspected_of_a_crash() {
     let mut shard = sent(attempts(1), 6);
     streamed(&mut shard, "lost", 2);
     assert_eq!(ids(&leased(shard.run(stream_for("busy", 1, 9)))), [(3, 1)]);
@@ -112,7 +112,7 @@ fn busy_consumer_receives_ready_items_and_no_suspects() {
 }
 
 #[test]
-fn suspect_without_free_consumer_becomes_ready_when_isolation_ends() {
+fn crash_suspect_item_becomes_ready_if_no_idle_consumer_takes_it_in_time() {
     let mut shard = sent(attempts(1), 4);
     streamed(&mut shard, "lost", 2);
     streamed(&mut shard, "busy", 1);
@@ -135,7 +135,7 @@ fn dead_count(shard: &Shard) -> u64 {
 }
 
 #[test]
-fn ready_item_of_higher_priority_precedes_suspects() {
+fn ready_item_of_higher_priority_is_delivered_before_items_suspected_of_a_crash() {
     let mut shard = sent(attempts(1), 2);
     streamed(&mut shard, "w", 2);
     restart_client(&mut shard, "w");
@@ -146,7 +146,7 @@ fn ready_item_of_higher_priority_precedes_suspects() {
 }
 
 #[test]
-fn suspects_are_delivered_by_priority() {
+fn items_suspected_of_a_crash_are_delivered_by_priority() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("low", priority(0)), ("urgent", priority(9)), ("high", priority(5))]));
     assert_eq!(streamed(&mut shard, "w", 3), [(2, 1), (3, 1), (1, 1)]);
@@ -158,7 +158,7 @@ fn suspects_are_delivered_by_priority() {
 }
 
 #[test]
-fn full_queue_drops_a_suspect_if_nothing_is_ready() {
+fn full_queue_drops_an_item_suspected_of_a_crash_if_nothing_is_ready() {
     let (max_items, overflow) = (Some(2), Some(Overflow::DropOldest));
     let mut shard = sent(SettingsPatch { max_items, overflow, ..SettingsPatch::default() }, 2);
     streamed(&mut shard, "w", 2);
@@ -170,7 +170,7 @@ fn full_queue_drops_a_suspect_if_nothing_is_ready() {
 }
 
 #[test]
-fn crash_keeps_order_of_groups() {
+fn items_of_a_group_stay_in_order_after_a_consumer_crash() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(2)));
     shard.run(send_each(&[("a1", group("a")), ("a2", group("a")), ("b1", group("b")), ("b2", group("b"))]));
@@ -232,7 +232,7 @@ fn crash_fails_only_deliveries_of_the_same_consumer() {
 }
 
 #[test]
-fn start_event_ends_at_most_128_leases_per_command() {
+fn starting_a_stream_ends_at_most_128_old_leases_per_command() {
     let mut shard = sent(SettingsPatch::default(), 300);
     for _ in 0..3 {
         assert_eq!(leased(shard.run(stream_for("w", 100, 300))).len(), 100);
@@ -246,7 +246,7 @@ fn start_event_ends_at_most_128_leases_per_command() {
 }
 
 #[test]
-fn ninth_shared_loss_counts_as_attempt() {
+fn ninth_crash_with_several_deliveries_counts_as_an_attempt() {
     let mut shard = sent(attempts(1), 2);
     for attempt in 1..=9 {
         shard.wait(60 * MINUTE);

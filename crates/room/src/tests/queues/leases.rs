@@ -61,7 +61,7 @@ fn ending_a_lease_emits_a_wake_up_for_its_consumer() {
 }
 
 #[test]
-fn an_ack_wakes_only_if_there_is_something_to_receive() {
+fn ack_wakes_consumers_only_if_an_item_is_ready() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     shard.lease(2);
@@ -71,7 +71,7 @@ fn an_ack_wakes_only_if_there_is_something_to_receive() {
 }
 
 #[test]
-fn a_consumer_holds_no_more_than_its_window() {
+fn consumer_holds_no_more_deliveries_than_its_requested_limit() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 9]));
     assert_eq!(ids(&leased(shard.run(lease_for("a", 9, 3)))), [(1, 1), (2, 1), (3, 1)]);
@@ -197,7 +197,7 @@ fn expired_item_is_not_delivered() {
 }
 
 #[test]
-fn lease_that_hits_its_limit_of_expired_items_wakes_consumers_to_retry() {
+fn lease_command_that_stops_after_too_many_expired_items_wakes_consumers() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
         shard.run(send_with(&["short"; 100], || ttl(10)));

@@ -270,7 +270,7 @@ fn message_id_of_a_cancelled_item_can_be_reused() {
 }
 
 #[test]
-fn purge_frees_message_ids_from_level_2_on() {
+fn purge_frees_message_ids_from_feature_level_2_on() {
     let late = ItemOptions { not_before: NotBefore::After(60_000), ..message("late") };
     let all = [
         ("held", message("held")),

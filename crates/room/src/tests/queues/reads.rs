@@ -99,14 +99,14 @@ fn check_single_reads(shard: &Shard) -> usize {
 }
 
 #[test]
-fn one_item_is_read_as_listed_in_every_state() {
+fn item_lookup_matches_the_listing_in_every_state() {
     let shard = shard_with_items_in_every_state();
     assert_eq!(check_single_reads(&shard), 9);
     assert_eq!(read::item(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1), Ok(None));
 }
 
 #[test]
-fn one_item_of_a_pack_is_read_as_listed_until_it_is_removed() {
+fn lookup_of_items_sent_in_one_batch_matches_the_listing_until_removal() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 128]));
     shard.run(send(&["a", "b", "c"]));
@@ -157,7 +157,7 @@ fn failures_of_dead_letters_count_towards_the_bytes_of_a_page() {
 }
 
 #[test]
-fn ready_items_are_read_in_order_however_they_came_to_be_ready() {
+fn ready_items_are_listed_in_delivery_order_after_nacks_and_delays() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(10), ..ItemOptions::default() };
     shard.run(send(&["1", "2", "3"]));

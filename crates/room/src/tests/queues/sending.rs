@@ -289,7 +289,7 @@ fn empty_send_creates_a_valid_empty_queue() {
 }
 
 #[test]
-fn each_visible_change_is_one_revision() {
+fn each_visible_queue_change_creates_exactly_one_revision() {
     let mut shard = Shard::with_room();
     let steps: Vec<(Operation, u64)> = vec![
         (send(&["a", "b"]), 1),
@@ -349,7 +349,7 @@ fn several_sends_in_one_entry_wake_consumers_once() {
 }
 
 #[test]
-fn a_missing_record_stops_the_replica() {
+fn leasing_fails_with_a_storage_error_if_an_item_record_is_missing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(send_with(&["b"], || priority(1)));

@@ -225,7 +225,7 @@ fn one_send_drops_at_most_1024_items_from_a_full_queue() {
 }
 
 #[test]
-fn large_send_exceeds_the_byte_limit_until_later_sends_drop_the_rest() {
+fn send_that_cannot_drop_enough_items_exceeds_the_byte_limit_until_later_sends() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(1 << 20, 2_000, Overflow::DropOldest)));
     for _ in 0..16 {

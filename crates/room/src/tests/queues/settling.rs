@@ -112,7 +112,7 @@ fn one_command_settles_each_delivery_once() {
 }
 
 #[test]
-fn a_lease_may_be_made_longer_and_shorter() {
+fn extending_a_lease_can_lengthen_or_shorten_it() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     shard.lease_to_separate_consumers(2);

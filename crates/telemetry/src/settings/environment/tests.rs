@@ -90,7 +90,7 @@ fn standard_samplers_parse_with_and_without_the_parentbased_prefix() {
 }
 
 #[test]
-fn times_are_milliseconds_or_have_a_unit() {
+fn durations_parse_as_milliseconds_or_with_a_unit() {
     for (text, ms) in [("60000", 60_000), ("60s", 60_000), ("1.5 s", 1_500), ("1m", 60_000), ("2h", 7_200_000)] {
         assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
     }
@@ -102,7 +102,7 @@ fn times_are_milliseconds_or_have_a_unit() {
 }
 
 #[test]
-fn a_variable_that_is_not_understood_counts_as_not_set() {
+fn invalid_environment_variable_is_treated_as_unset() {
     let expected = settings(&[COLLECTOR]);
     for (name, value) in [
         ("EXPORTER_OTLP_PROTOCOL", "http/protobuf"),

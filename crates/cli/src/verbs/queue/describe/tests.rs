@@ -68,7 +68,7 @@ rooms/lab/queues/b     unknown  0     0      0       0        0        0
 }
 
 #[test]
-fn queue_settings_print_in_flag_syntax() {
+fn queue_settings_are_printed_in_the_format_that_their_flags_accept() {
     let expected = "\
 name                        rooms/lab/queues/jobs
 created                     2023-11-14T22:13:20Z

@@ -58,7 +58,7 @@ fn items_are_split_into_calls_by_count_and_size() {
 }
 
 #[test]
-fn printed_positions_skip_duplicates() {
+fn duplicate_items_are_printed_without_a_queue_position() {
     let text = |count, first_item, duplicates: &[u32]| {
         let response = v1::SendItemsResponse { first_item, revision: 9, duplicates: duplicates.to_vec() };
         print::table(&COLUMNS, &rows(count, &response))

@@ -26,7 +26,7 @@ fn lost_by_threads(settings: SettingsPatch, items: usize) -> Shard {
 }
 
 #[test]
-fn leases_of_one_consumer_that_expire_together_are_a_shared_loss() {
+fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
     let mut shard = sent(attempts(1), 4);
     (0..3).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
     shard.run(lease_for("another", 1, 0));
@@ -71,7 +71,7 @@ fn extended_leases_that_expire_25_seconds_apart_count_as_one_crash() {
 }
 
 #[test]
-fn shortened_leases_count_as_one_crash_only_within_half_the_new_duration() {
+fn shortened_leases_count_as_one_crash_only_if_they_expire_within_half_the_new_duration() {
     for (apart, expected) in [(2_500, vec![]), (2_501, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         shard.lease(2);
@@ -89,7 +89,7 @@ fn shortened_leases_count_as_one_crash_only_within_half_the_new_duration() {
 }
 
 #[test]
-fn expired_short_lease_is_no_crash_while_the_consumer_holds_long_leases() {
+fn expired_short_lease_is_not_treated_as_a_crash_while_the_consumer_holds_long_leases() {
     let mut shard = sent(attempts(9), 5);
     for item in 1..=5 {
         assert_eq!(received_for(&mut shard, 5_000), [(item, 1)]);
@@ -102,7 +102,7 @@ fn expired_short_lease_is_no_crash_while_the_consumer_holds_long_leases() {
 }
 
 #[test]
-fn expired_short_lease_of_a_redelivered_item_is_no_crash() {
+fn expired_short_lease_of_a_redelivered_item_is_not_treated_as_a_crash() {
     let mut shard = sent(attempts(9), 3);
     shard.lease(3);
     shard.run(nack(&[(1, 1), (2, 1), (3, 1)], None));
@@ -182,7 +182,7 @@ fn item_that_crashes_a_worker_with_threads_is_the_only_dead_letter() {
 }
 
 #[test]
-fn receive_calls_of_one_consumer_hold_one_suspect_at_a_time() {
+fn receive_calls_of_one_consumer_hold_one_crash_suspect_item_at_a_time() {
     let mut shard = lost_by_threads(attempts(1), 3);
     shard.run(send(&["new"]));
     assert_eq!(received_by_thread(&mut shard), [(1, 2)]);
@@ -215,7 +215,7 @@ fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
 }
 
 #[test]
-fn leases_of_one_receive_call_are_a_shared_loss_if_some_were_extended() {
+fn leases_of_one_receive_call_count_as_one_crash_even_if_some_were_extended() {
     let mut shard = sent(attempts(1), 3);
     shard.lease(3);
     for item in [1, 2] {
@@ -233,7 +233,7 @@ fn leases_of_one_receive_call_are_a_shared_loss_if_some_were_extended() {
 }
 
 #[test]
-fn level_1_counts_every_expired_lease_as_attempt() {
+fn every_expired_lease_counts_as_an_attempt_at_feature_level_1() {
     let mut shard = sent(attempts(1), 3);
     shard.level = FeatureLevel::FIRST;
     streamed(&mut shard, "w", 2);
@@ -243,7 +243,7 @@ fn level_1_counts_every_expired_lease_as_attempt() {
 }
 
 #[test]
-fn leases_of_level_1_count_as_attempts_after_an_upgrade() {
+fn leases_taken_at_feature_level_1_count_as_attempts_after_an_upgrade() {
     let mut shard = sent(attempts(1), 3);
     shard.level = FeatureLevel::FIRST;
     streamed(&mut shard, "w", 2);
