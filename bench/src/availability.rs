@@ -163,7 +163,7 @@ async fn write(
 }
 
 /// True if all hosts have every shard, every shard has a leader, and all hosts have applied the same log index.
-pub fn are_caught_up(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
+pub fn all_hosts_caught_up(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
     let whole = positions.iter().all(|shards| shards.len() == usize::from(SHARDS));
     positions.len() == HOSTS && whole && led == usize::from(SHARDS) && positions.windows(2).all(|two| two[0] == two[1])
 }
@@ -178,9 +178,9 @@ mod tests {
     fn hosts_are_caught_up_when_applied_indexes_match() {
         let host = |applied| (0..u32::from(SHARDS)).map(|shard| (shard, Some(applied))).collect::<BTreeMap<_, _>>();
         let shards = usize::from(SHARDS);
-        assert!(are_caught_up(&[host(4), host(4), host(4)], shards));
-        assert!(!are_caught_up(&[host(4), host(3), host(4)], shards));
-        assert!(!are_caught_up(&[host(4), host(4)], shards));
-        assert!(!are_caught_up(&[host(4), host(4), host(4)], shards - 1));
+        assert!(all_hosts_caught_up(&[host(4), host(4), host(4)], shards));
+        assert!(!all_hosts_caught_up(&[host(4), host(3), host(4)], shards));
+        assert!(!all_hosts_caught_up(&[host(4), host(4)], shards));
+        assert!(!all_hosts_caught_up(&[host(4), host(4), host(4)], shards - 1));
     }
 }

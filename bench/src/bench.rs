@@ -9,7 +9,7 @@ use conclave_tests::cluster::Cluster;
 use conclave_workload::patience::eventually;
 use tokio::time::Instant;
 
-use crate::availability::are_caught_up;
+use crate::availability::all_hosts_caught_up;
 use crate::host_status::{Counters, HostStatus};
 use crate::load::Tally;
 use crate::probe::{Probe, Used};
@@ -67,19 +67,19 @@ impl Bench {
     }
 
     /// Like [`Bench::start`], but runs the given `conclave` binary.
-    pub async fn start_built(binary: PathBuf) -> Result<Bench> {
-        Bench::on(Cluster::start_built(HOSTS, SHARDS, binary)?).await
+    pub async fn start_with_binary(binary: PathBuf) -> Result<Bench> {
+        Bench::on(Cluster::start_with_binary(HOSTS, SHARDS, binary)?).await
     }
 
     async fn on(cluster: Cluster) -> Result<Bench> {
         let token = cluster.token(PARTICIPANT).await?;
         let hosts = (0..HOSTS).map(|host| HostStatus::of(cluster.host_address(host))).collect::<Result<_>>()?;
         let bench = Bench { cluster, hosts, token };
-        bench.all_shards_led().await?;
+        bench.wait_for_shard_leaders().await?;
         Ok(bench)
     }
 
-    async fn all_shards_led(&self) -> Result<()> {
+    async fn wait_for_shard_leaders(&self) -> Result<()> {
         eventually("a leader of every shard", || async {
             let mut led = 0;
             for host in &self.hosts {
@@ -92,7 +92,7 @@ impl Bench {
     }
 
     /// Reads the current counters of every host.
-    pub async fn hosts_read(&self) -> Result<Vec<Counters>> {
+    pub async fn read_host_counters(&self) -> Result<Vec<Counters>> {
         let mut read = Vec::with_capacity(HOSTS);
         for host in &self.hosts {
             read.push(host.read().await?);
@@ -104,10 +104,13 @@ impl Bench {
     /// writing.
     pub async fn all_caught_up(&self) -> Result<()> {
         eventually("hosts that are level", || async {
-            let read = self.hosts_read().await?;
+            let read = self.read_host_counters().await?;
             let led = read.iter().map(|host| host.leading).sum();
             let positions: Vec<_> = read.into_iter().map(|host| host.applied).collect();
-            anyhow::ensure!(are_caught_up(&positions, led), "{led} of {SHARDS} shards are led, or a host is behind");
+            anyhow::ensure!(
+                all_hosts_caught_up(&positions, led),
+                "{led} of {SHARDS} shards are led, or a host is behind"
+            );
             Ok(())
         })
         .await
@@ -134,7 +137,7 @@ impl Bench {
 
     /// Waits for the round to end and returns its resource usage.
     pub async fn watch(&self, tally: &Tally, leader: usize) -> Result<Used> {
-        Probe::over_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
+        Probe::usage_during_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }
 
     /// Takes the resource readings at the start of a round. In the results, the host with index `leader` is labelled as

@@ -79,7 +79,7 @@ pub async fn paper_round(bench: &Bench, room: &str, readers: usize, updates: Arc
     let span = Span { from: begun, until: begun + LONGEST_ROUND };
     let mut tally = Tally::new(span, Progress::default());
     let probe = bench.probe(&tally, leader).await?;
-    let typed = type_in(&author, &document, &updates, tally.clone()).await?;
+    let typed = push_trace_updates(&author, &document, &updates, tally.clone()).await?;
     for reader in reading {
         reader.await??;
     }
@@ -91,7 +91,7 @@ pub async fn paper_round(bench: &Bench, room: &str, readers: usize, updates: Arc
 
 type Pushing = (Instant, Reply<PushUpdateResponse>);
 
-async fn type_in(author: &Session, document: &str, updates: &[Bytes], mut tally: Tally) -> Result<Tally> {
+async fn push_trace_updates(author: &Session, document: &str, updates: &[Bytes], mut tally: Tally) -> Result<Tally> {
     let mut flying: VecDeque<Pushing> = VecDeque::with_capacity(IN_FLIGHT);
     for update in updates {
         if flying.len() == IN_FLIGHT {

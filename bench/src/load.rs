@@ -38,7 +38,7 @@ impl Tally {
     }
 
     /// Returns the number of operations that all sessions have completed so far.
-    pub fn done_by_all(&self) -> u64 {
+    pub fn completed_by_all_sessions(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
 
@@ -125,10 +125,10 @@ pub fn incompressible_bytes(seed: u64, bytes: usize) -> Bytes {
 
 /// Builds a request that sends `items` identical items of [`ITEM_BYTES`] each.
 pub fn request(room: &str, queue: &str, items: usize) -> SendItemsRequest {
-    request_of(room, queue, items, &mut Bodies::of(Payload::Same))
+    send_request_with_bodies(room, queue, items, &mut Bodies::of(Payload::Same))
 }
 
-pub fn request_of(room: &str, queue: &str, items: usize, bodies: &mut Bodies) -> SendItemsRequest {
+pub fn send_request_with_bodies(room: &str, queue: &str, items: usize, bodies: &mut Bodies) -> SendItemsRequest {
     SendItemsRequest {
         parent: format!("rooms/{room}/queues/{queue}"),
         items: (0..items).map(|_| NewItem { body: bodies.take(), ..Default::default() }).collect(),

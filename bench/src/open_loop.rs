@@ -81,7 +81,7 @@ fn pace(
         if due >= until {
             return Ok(());
         }
-        wait_until_due(due);
+        sleep_coarsely_until(due);
         let session = sent as usize % sessions.len();
         let reply = sessions[session].send_items(request.clone());
         dues[session].try_send((due, reply)).map_err(|_| anyhow::anyhow!("the cluster does not keep up"))?;
@@ -98,7 +98,7 @@ async fn collect(mut replies: mpsc::Receiver<Due>, mut tally: Tally) -> Result<T
 }
 
 /// Waits until `due`, for at least `SHORTEST_WAIT`. Returns at once if `due` has passed.
-pub fn wait_until_due(due: Instant) {
+pub fn sleep_coarsely_until(due: Instant) {
     let early = due.saturating_duration_since(Instant::now());
     if !early.is_zero() {
         wait_until(Instant::now() + early.max(SHORTEST_WAIT));

@@ -65,7 +65,7 @@ impl<'a> Probe<'a> {
             hosts,
             leader,
             tally,
-            operations: tally.done_by_all(),
+            operations: tally.completed_by_all_sessions(),
             at: Instant::now(),
             usage,
             written,
@@ -76,7 +76,7 @@ impl<'a> Probe<'a> {
     }
 
     /// Waits for the round to end and returns its resource usage.
-    pub async fn over_round(
+    pub async fn usage_during_round(
         hosts: &'a [HostStatus],
         processes: Vec<(String, u32)>,
         leader: usize,
@@ -90,7 +90,7 @@ impl<'a> Probe<'a> {
 
     pub async fn end(self) -> Result<Used> {
         let seconds = self.at.elapsed().as_secs_f64();
-        let operations = self.tally.done_by_all() - self.operations;
+        let operations = self.tally.completed_by_all_sessions() - self.operations;
         let cpu = self.usage.since()?;
         let own: f64 = cpu.iter().map(|(_, seconds)| seconds).sum();
         let others = self.machine.share_of_others(own)?;
@@ -154,9 +154,9 @@ impl Round {
             total += us;
             let limit = budget.cpu_us.iter().find(|(name, _)| process.starts_with(name)).map(|(_, us)| *us);
             let cores = format!("{:.2} cores", seconds / self.used.seconds);
-            rows.push(row(&format!("CPU {process}"), us, "us/op").at_most(limit).detail(cores));
+            rows.push(row(&format!("CPU {process}"), us, "us/op").with_upper_target(limit).detail(cores));
         }
-        rows.push(row("CPU all", total, "us/op").at_most(budget.all_cpu_us).detail(self.conditions()));
+        rows.push(row("CPU all", total, "us/op").with_upper_target(budget.all_cpu_us).detail(self.conditions()));
         rows
     }
 
@@ -183,13 +183,13 @@ impl Round {
         let (leader, all) = (&self.used.leader, &self.used.all_hosts);
         let fsyncs = per_operation(all.syncs as f64);
         let of_leader = format!("leader {:.4}", per_operation(leader.syncs as f64));
-        rows.push(row("fsyncs, all hosts", fsyncs, "/op").at_most(budget.fsyncs).detail(of_leader));
+        rows.push(row("fsyncs, all hosts", fsyncs, "/op").with_upper_target(budget.fsyncs).detail(of_leader));
         rows.push(
             row("WAL, all hosts", per_operation(all.wal_bytes as f64), "B/op")
                 .detail(format!("leader {:.0}", per_operation(leader.wal_bytes as f64))),
         );
         let operations = per_operation(leader.operations() as f64);
-        rows.push(row("puts and deletes, leader", operations, "/op").at_most(budget.operations));
+        rows.push(row("puts and deletes, leader", operations, "/op").with_upper_target(budget.operations));
         for (name, family) in leader.families.iter().filter(|(_, family)| family.operations > 0) {
             let of_all = &all.families[name];
             rows.push(
@@ -220,7 +220,7 @@ pub struct Budget {
 }
 
 impl Row {
-    fn at_most(self, limit: Option<f64>) -> Row {
+    fn with_upper_target(self, limit: Option<f64>) -> Row {
         match limit {
             Some(limit) => self.target(Target::AtMost(limit)),
             None => self,

@@ -10,7 +10,7 @@ use conclave_proto::v1::{AckDeliveriesRequest, AckDeliveriesResponse, ReceiveIte
 use tokio::time::Instant;
 
 use crate::bench::{Bench, ROUNDS, Span};
-use crate::load::{Bodies, Payload, Progress, Tally, request_of};
+use crate::load::{Bodies, Payload, Progress, Tally, send_request_with_bodies};
 use crate::probe::{Budget, Round, median};
 use crate::report::Row;
 
@@ -78,7 +78,12 @@ pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payloa
         {
             oldest.await?;
         }
-        flying.push_back(sender.send_items(request_of(room, queue, BATCH.min(items - sent), &mut bodies)));
+        flying.push_back(sender.send_items(send_request_with_bodies(
+            room,
+            queue,
+            BATCH.min(items - sent),
+            &mut bodies,
+        )));
     }
     for reply in flying {
         reply.await?;
@@ -97,7 +102,7 @@ pub async fn consume(session: Session, parent: String, items: usize, mut tally: 
         ..Default::default()
     };
     let mut flying = VecDeque::new();
-    while tally.done_by_all() < items as u64 && Instant::now() < tally.span.until {
+    while tally.completed_by_all_sessions() < items as u64 && Instant::now() < tally.span.until {
         let received = session.receive_items(receive.clone()).await?;
         let spared = if received.deliveries.is_empty() { 0 } else { ACKS_IN_FLIGHT };
         if !received.deliveries.is_empty() {

@@ -40,7 +40,7 @@ pub async fn run(bench: &mut Bench) -> Result<Vec<Row>> {
             seconds.push(restart(bench, kill).await?.as_secs_f64());
         }
         seconds.sort_by(f64::total_cmp);
-        let state = bench.hosts_read().await?[0].families["state"].table_bytes;
+        let state = bench.read_host_counters().await?[0].families["state"].table_bytes;
         let detail = format!(
             "longest {:.2} s; {} MiB of items; state tables {} MiB",
             seconds[ROUNDS - 1],

@@ -169,7 +169,7 @@ impl Load<'_> {
 
     async fn status(&self) -> Result<Vec<Counters>> {
         eventually("the status of all hosts", || async {
-            timeout(STATUS_WITHIN, self.bench.hosts_read()).await.context("a host does not answer")?
+            timeout(STATUS_WITHIN, self.bench.read_host_counters()).await.context("a host does not answer")?
         })
         .await
     }

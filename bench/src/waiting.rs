@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::bench::{Bench, HOSTS, Span};
 use crate::host_status::Counters;
-use crate::load::{Bodies, ITEM_BYTES, LONGEST_US, Payload, Progress, Tally, request_of};
+use crate::load::{Bodies, ITEM_BYTES, LONGEST_US, Payload, Progress, Tally, send_request_with_bodies};
 use crate::ratio::{Ratios, median};
 use crate::receive::{BATCH, CONSUMERS, consume, fill};
 use crate::report::{Row, Target};
@@ -54,10 +54,10 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     filled(bench, "few", FEW).await?;
     let alone = vec![timed(bench, "few").await?, timed(bench, "few").await?, timed(bench, "few").await?];
 
-    let before = bench.hosts_read().await?;
+    let before = bench.read_host_counters().await?;
     let filling = timeout(LONGEST_WORK, filled(bench, "many", MANY)).await.context("the queue does not fill")?;
     filling?;
-    let given = grown(&bench.hosts_read().await?, &before);
+    let given = grown(&bench.read_host_counters().await?, &before);
     settled(bench).await?;
 
     let (mut short, mut long) = (Vec::new(), Vec::new());
@@ -74,16 +74,16 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     let work = format!("{RECEIVE}: p99, ratio of {MANY} to {FEW} waiting");
     rows.push(Row::new(&work, &many, ratios.median(), "x").detail(ratios.each()).target(Target::AtMost(P99_RATIO)));
 
-    let before = bench.hosts_read().await?;
+    let before = bench.read_host_counters().await?;
     let left = MANY - drained(bench, MANY / 10 * 9).await?;
-    let (acked, entries) = (Instant::now(), grown(&bench.hosts_read().await?, &before));
-    let live: Vec<f64> = given.iter().map(|host| state_bytes_given(host) * left as f64 / MANY as f64).collect();
+    let (acked, entries) = (Instant::now(), grown(&bench.read_host_counters().await?, &before));
+    let live: Vec<f64> = given.iter().map(|host| state_bytes_written(host) * left as f64 / MANY as f64).collect();
     let settled_in = settled(bench).await?;
-    rows.extend(on_disk(bench, &live, left, &format!("acks remembered; settled in {settled_in}")).await?);
-    rows.push(kept_log(bench, &entries).await?);
+    rows.extend(disk_usage_rows(bench, &live, left, &format!("acks remembered; settled in {settled_in}")).await?);
+    rows.push(retained_log_size_row(bench, &entries).await?);
     tokio::time::sleep_until(acked + REMEMBERED + FORGOTTEN_WITHIN).await;
     let settled_in = settled(bench).await?;
-    rows.extend(on_disk(bench, &live, left, &format!("acks forgotten; settled in {settled_in}")).await?);
+    rows.extend(disk_usage_rows(bench, &live, left, &format!("acks forgotten; settled in {settled_in}")).await?);
     Ok(rows)
 }
 
@@ -126,7 +126,7 @@ async fn receive_one(session: &Session, room: &str, bodies: &mut Bodies, tally: 
     let received = received.await?;
     tally.done(begun, Instant::now());
     ensure!(received.deliveries.len() == 1, "{} items came where one was asked for", received.deliveries.len());
-    let sent = session.send_items(request_of(room, QUEUE, 1, bodies));
+    let sent = session.send_items(send_request_with_bodies(room, QUEUE, 1, bodies));
     let deliveries = received.deliveries.into_iter().filter_map(|delivery| delivery.id).collect();
     session.ack_deliveries(AckDeliveriesRequest { parent, deliveries, ..Default::default() }).await?;
     sent.await?;
@@ -159,7 +159,7 @@ async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let enough = items - CONSUMERS * BATCH;
     let consumers = sessions.into_iter().map(|session| consume(session, parent.clone(), enough, tally.clone()));
     futures::future::try_join_all(consumers).await?;
-    let acked = tally.done_by_all() as usize;
+    let acked = tally.completed_by_all_sessions() as usize;
     ensure!(acked >= enough, "{acked} of {items} items were acknowledged");
     Ok(acked)
 }
@@ -170,7 +170,7 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
 
 /// Returns the key and value bytes written to the `state` column family. As long as items were only sent and none
 /// acked, this is nearly the size of the live data.
-fn state_bytes_given(host: &Counters) -> f64 {
+fn state_bytes_written(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
 
@@ -184,7 +184,7 @@ async fn settled(bench: &Bench) -> Result<String> {
     let begun = Instant::now();
     let (mut last, mut since) = (Vec::new(), begun);
     while begun.elapsed() < SETTLED_WITHIN {
-        let now: Vec<u64> = bench.hosts_read().await?.iter().map(state_bytes_on_disk).collect();
+        let now: Vec<u64> = bench.read_host_counters().await?.iter().map(state_bytes_on_disk).collect();
         if now != last {
             (last, since) = (now, Instant::now());
         } else if since.elapsed() >= SETTLED_AFTER {
@@ -196,8 +196,8 @@ async fn settled(bench: &Bench) -> Result<String> {
 }
 
 /// Builds rows for the worst ratio of disk size to live data on any host, and for the largest data folder.
-async fn on_disk(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
-    let hosts = bench.hosts_read().await?;
+async fn disk_usage_rows(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
+    let hosts = bench.read_host_counters().await?;
     let ratio = |(host, live): (&Counters, &f64)| state_bytes_on_disk(host) as f64 / live;
     let ratios: Vec<f64> = hosts.iter().zip(live).map(ratio).collect();
     let mib = |bytes: f64| bytes / (1 << 20) as f64;
@@ -233,19 +233,21 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
 
 /// Estimates the size of the longest retained Raft log, as its number of entries times the mean entry size. The mean is
 /// taken over the period in which the queue was drained, because the retained entries were written then.
-async fn kept_log(bench: &Bench, drain: &[Counters]) -> Result<Row> {
-    let hosts = bench.hosts_read().await?;
+async fn retained_log_size_row(bench: &Bench, drain: &[Counters]) -> Result<Row> {
+    let hosts = bench.read_host_counters().await?;
     let kept = |host: &Counters| host.logs.values().map(|log| log.kept).max().unwrap_or(0);
-    let bytes: Vec<f64> = hosts.iter().zip(drain).map(|(now, drain)| kept(now) as f64 * entry_bytes(drain)).collect();
+    let bytes: Vec<f64> =
+        hosts.iter().zip(drain).map(|(now, drain)| kept(now) as f64 * mean_log_entry_bytes(drain)).collect();
     let entries: Vec<_> = hosts.iter().map(|host| kept(host).to_string()).collect();
-    let detail = format!("estimated: {} entries kept, {:.0} B each", entries.join(" "), entry_bytes(&drain[0]));
+    let detail =
+        format!("estimated: {} entries kept, {:.0} B each", entries.join(" "), mean_log_entry_bytes(&drain[0]));
     let largest = bytes.into_iter().fold(0.0, f64::max) / (1 << 20) as f64;
     let row = Row::new("nine of ten acked, kept log of the shard", &format!("sent={MANY}"), largest, "MiB");
     Ok(row.detail(detail).target(Target::AtMost(KEPT_LOG_MIB)))
 }
 
 /// Returns the mean size of a log entry over all shards.
-fn entry_bytes(grown: &Counters) -> f64 {
+fn mean_log_entry_bytes(grown: &Counters) -> f64 {
     let entries: u64 = grown.logs.values().map(|log| log.appended).sum();
     let bytes = grown.families.get("log").map_or(0, |family| family.written_bytes);
     bytes as f64 / entries.max(1) as f64

@@ -23,7 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Cargo watches the directory recursively, so new files are picked up automatically.
     println!("cargo::rerun-if-changed={}", root.display());
 
-    let public = compile(&root, &protos_under(&root.join("conclave/v1"))?)?;
+    let public = compile(&root, &find_proto_files(&root.join("conclave/v1"))?)?;
     let services = rules::services(&public.descriptor_pool())?;
     fs::write(out.join("methods.rs"), methods::generate(&services))?;
     fs::write(out.join("codes.rs"), codes::generate(&public.descriptor_pool())?)?;
@@ -44,9 +44,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Use a hand-written `EventBatch`, so that each event is encoded once for all recipients.
         .extern_path(".conclave.v1.EventBatch", "crate::events::EventBatch")
         .compile_fds(public)?;
-    let internal = compile(&root, &protos_under(&root.join("conclave/internal"))?)?;
+    let internal = compile(&root, &find_proto_files(&root.join("conclave/internal"))?)?;
     configure().compile_fds(internal.file_descriptor_set())?;
-    serve_received_frames(&root, &out.join("received"))
+    generate_received_frame_server(&root, &out.join("received"))
 }
 
 fn configure() -> tonic_prost_build::Builder {
@@ -60,7 +60,7 @@ fn configure() -> tonic_prost_build::Builder {
 }
 
 /// Generates a second `SessionService` server whose inbound frame type is `ReceivedFrame` (`src/received.rs`).
-fn serve_received_frames(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
+fn generate_received_frame_server(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
     let mut sessions = compile(root, &[root.join("conclave/v1/session_service.proto")])?.file_descriptor_set();
     sessions.file.retain(|file| !file.service.is_empty());
     fs::create_dir_all(out)?;
@@ -75,7 +75,7 @@ fn serve_received_frames(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> 
     Ok(())
 }
 
-fn protos_under(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+fn find_proto_files(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_path_buf()];
     while let Some(folder) = folders.pop() {

@@ -25,7 +25,7 @@ where
     F: Future<Output = Result<()>>,
 {
     let _alone = ALONE.lock().await;
-    if let Err(error) = on_cluster(test).await {
+    if let Err(error) = start_cluster_and_run(test).await {
         panic!("{error:#}");
     }
 }
@@ -36,11 +36,11 @@ where
     F: Future<Output = Result<()>>,
 {
     let _alone = ALONE.blocking_lock();
-    enclosed(name, &[Need::Wires], WITHIN, || on_cluster(test));
+    enclosed(name, &[Need::Wires], WITHIN, || start_cluster_and_run(test));
 }
 
 /// Starts a cluster and runs the test on it. An error includes the last lines of the logs.
-async fn on_cluster<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F) -> Result<()>
+async fn start_cluster_and_run<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>>,
 {

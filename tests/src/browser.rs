@@ -17,7 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::node::{WITHIN, has_node};
+use crate::node::{WITHIN, require_nodejs};
 
 /// Environment variable, set by `cargo xtask test`, that names the folder of the npm package. Default: `tests/browser`.
 const FOLDER: &str = "CONCLAVE_BROWSER";
@@ -34,7 +34,7 @@ pub struct Kit {
 impl Kit {
     /// Finds Node, Chromium and the npm package on this machine. The error names the missing one.
     pub fn find() -> Result<Kit> {
-        has_node()?;
+        require_nodejs()?;
         let path = std::env::var_os("PATH").unwrap_or_default();
         let chromium = std::env::split_paths(&path).map(|folder| folder.join(CHROMIUM)).find(|file| file.is_file());
         let chromium = chromium.context("chromium is not here (cargo xtask setup installs it)")?;

@@ -61,16 +61,16 @@ impl Cluster {
     /// Like [`Cluster::start`], but sets the given environment variables for every process.
     pub async fn start_with(hosts: usize, shards: u16, environment: &[(&str, &str)]) -> Result<Cluster> {
         let environment = environment.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-        Cluster::start_alike(hosts, shards, NodeConfig { environment, ..NodeConfig::default() })
+        Cluster::start_with_common_config(hosts, shards, NodeConfig { environment, ..NodeConfig::default() })
     }
 
     /// Like [`Cluster::start`], but the hosts and the gateway run `binary` instead of the production binary.
-    pub fn start_built(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
-        Cluster::start_alike(hosts, shards, NodeConfig { binary: Some(binary), ..NodeConfig::default() })
+    pub fn start_with_binary(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
+        Cluster::start_with_common_config(hosts, shards, NodeConfig { binary: Some(binary), ..NodeConfig::default() })
     }
 
     /// Starts every node with the binary and the environment of `common`.
-    fn start_alike(hosts: usize, shards: u16, common: NodeConfig) -> Result<Cluster> {
+    fn start_with_common_config(hosts: usize, shards: u16, common: NodeConfig) -> Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let host = |index: usize| {
             let data = folder.path().join(format!("host-{index}"));
@@ -81,11 +81,16 @@ impl Cluster {
         let page = ("CONCLAVE_GATEWAY_PAGE".to_owned(), "true".to_owned());
         let mut gateway = NodeConfig { address: free_address()?, ..common };
         gateway.environment.push(page);
-        Cluster::start_at(folder, hosts, gateway, shards)
+        Cluster::start_with_node_configs(folder, hosts, gateway, shards)
     }
 
     /// Starts hosts and a gateway with the given settings. `folder` holds their logs and lives as long as the cluster.
-    pub fn start_at(folder: TempDir, hosts: Vec<NodeConfig>, gateway: NodeConfig, shards: u16) -> Result<Cluster> {
+    pub fn start_with_node_configs(
+        folder: TempDir,
+        hosts: Vec<NodeConfig>,
+        gateway: NodeConfig,
+        shards: u16,
+    ) -> Result<Cluster> {
         let binary = binary()?;
         let host_addresses: Vec<String> = hosts.iter().map(|place| place.address.clone()).collect();
         let everyone = host_addresses.join(",");
@@ -184,11 +189,11 @@ impl Cluster {
 
     /// Starts one more gateway, on loopback. Dropping it kills it.
     pub fn another_gateway(&self) -> Result<Gateway> {
-        self.another_gateway_of(&self.binary)
+        self.another_gateway_with_binary(&self.binary)
     }
 
     /// Starts one more gateway, which runs `binary` instead of the production binary.
-    pub fn another_gateway_of(&self, binary: &Path) -> Result<Gateway> {
+    pub fn another_gateway_with_binary(&self, binary: &Path) -> Result<Gateway> {
         let address = free_address()?;
         let hosts = self.host_addresses.join(",");
         let binary = binary.display().to_string();
@@ -210,7 +215,7 @@ impl Cluster {
     }
 
     /// Returns a host's exit status, if it has exited since its start or since the last call.
-    pub fn host_ended(&mut self, index: usize) -> Result<Option<ExitStatus>> {
+    pub fn poll_host_exit_status(&mut self, index: usize) -> Result<Option<ExitStatus>> {
         self.hosts[index].ended()
     }
 
@@ -297,7 +302,7 @@ impl Cluster {
     }
 
     /// Lines of all logs that say WARN or ERROR and are not expected.
-    pub fn alarming_lines(&self, expected: &[&str]) -> Result<Vec<String>> {
+    pub fn unexpected_warnings_and_errors(&self, expected: &[&str]) -> Result<Vec<String>> {
         let is_alarming = |line: &str| line.contains("ERROR") || line.contains("WARN");
         let is_expected = |line: &str| expected.iter().any(|words| line.contains(words));
         Ok(self.lines(|line| is_alarming(line) && !is_expected(line)))

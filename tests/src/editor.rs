@@ -43,7 +43,7 @@ pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
 
 /// Replays a trace of one or two authors locally and returns the final document. Each author edits a separate copy.
 /// Before each edit, that copy receives the other author's edits that were visible when the edit was recorded.
-pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
+pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
     let authors = 0..trace.authors.len();
     let mut copies: Vec<Replica> = authors.clone().map(|author| Replica::new(YjsClient(author as u64 + 1))).collect();
     let mut updates: Vec<Vec<Bytes>> = vec![Vec::new(); copies.len()];
@@ -75,7 +75,7 @@ pub fn typed_offline(trace: &ConcurrentTrace) -> Result<Bytes> {
 /// Pushes an author's recorded edits through a session, pipelined as far as the session allows. Before each edit,
 /// applies exactly those updates of other authors that were visible when the edit was recorded. Updates that arrive
 /// earlier than needed are buffered.
-pub async fn type_as(
+pub async fn push_edits_of_author(
     session: &Session,
     document: &str,
     author: usize,
@@ -153,7 +153,7 @@ impl Source {
 pub type End = watch::Receiver<Option<Clocks>>;
 
 /// Applies a document's updates until the replica reaches the state vector `end`, and returns the text.
-pub async fn read_to(mut source: Source, mut end: End) -> Result<String> {
+pub async fn read_until_state_vector(mut source: Source, mut end: End) -> Result<String> {
     let mut replica = Replica::new(YjsClient(1 << 40));
     let mut assembly = Assembly::default();
     loop {

@@ -34,11 +34,11 @@ pub fn with_faults(
     environment: &[(&str, &str)],
     test: impl AsyncFnOnce(&mut Site) -> Result<()>,
 ) {
-    on_site(name, layout, || Site::start_with_faults(layout, environment), test);
+    run_test_on_site(name, layout, || Site::start_with_faults(layout, environment), test);
 }
 
 /// Runs a test on the [`Site`] that the closure `site` creates.
-pub fn on_site(
+pub fn run_test_on_site(
     name: &str,
     layout: Layout,
     site: impl FnOnce() -> Result<Site>,
@@ -84,20 +84,20 @@ impl Site {
     }
 
     /// Kills a host and restarts it with a crash point set.
-    pub fn restart_armed(&mut self, host: usize, point: &str) -> Result<()> {
+    pub fn restart_with_crash_point(&mut self, host: usize, point: &str) -> Result<()> {
         self.kill_host(host)?;
         self.arm(host, point);
         self.start_host(host)
     }
 
     /// Clears the crash point of a killed host and starts the host.
-    pub fn start_disarmed(&mut self, host: usize) -> Result<()> {
+    pub fn start_without_crash_point(&mut self, host: usize) -> Result<()> {
         self.disarm(host);
         self.start_host(host)
     }
 
     /// Returns true if the host is paused at its crash point.
-    pub fn is_stopped(&self, host: usize) -> Result<bool> {
+    pub fn is_paused_at_crash_point(&self, host: usize) -> Result<bool> {
         let pid = self.cluster().host_pid(host).context("the host does not run")?;
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
         // The command name, which precedes the state, may contain spaces and parentheses.
@@ -108,7 +108,7 @@ impl Site {
     /// Waits until the host is paused at its crash point.
     pub async fn stopped(&self, host: usize) -> Result<()> {
         let look = || async {
-            ensure!(self.is_stopped(host)?, "host {host} has not come to its crash point");
+            ensure!(self.is_paused_at_crash_point(host)?, "host {host} has not come to its crash point");
             Ok(())
         };
         eventually("a stop at the crash point", look).await

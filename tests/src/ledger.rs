@@ -90,7 +90,7 @@ impl Ledger {
     }
 
     /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`] began.
-    pub fn acknowledged_since_flow(&self) -> u64 {
+    pub fn acknowledged_since_last_write_check(&self) -> u64 {
         let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
     }
@@ -118,7 +118,7 @@ impl Ledger {
     }
 
     /// Like [`Ledger::compare`], but fails on any violation.
-    pub async fn compare_clean(&self) -> Result<Account> {
+    pub async fn compare_and_fail_on_violation(&self) -> Result<Account> {
         let account = self.compare().await?;
         account.check()?;
         Ok(account)

@@ -125,9 +125,9 @@ impl Member {
                 stopped.send(()).await?;
             }
             tokio::select! {
-                told = attached.messages.next() => self.hear_message(told.context("messages ended")??)?,
+                told = attached.messages.next() => self.record_durable_messages(told.context("messages ended")??)?,
                 told = attached.document.next() => self.merge(told.context("the document ended")??)?,
-                told = attached.ephemeral.next() => self.hear_ephemeral(told.context("ephemeral ended")??)?,
+                told = attached.ephemeral.next() => self.record_ephemeral_messages(told.context("ephemeral ended")??)?,
                 told = attached.participants.next() => self.see(told.context("participants ended")??)?,
                 Some(done) = self.pending.next() => self.note(done?)?,
                 changed = complete.changed(), if !acting => changed?,
@@ -267,7 +267,7 @@ impl Member {
         Ok(())
     }
 
-    fn hear_message(&mut self, update: Update) -> Result<()> {
+    fn record_durable_messages(&mut self, update: Update) -> Result<()> {
         self.cursor = self.cursor.max(update.revision);
         match update.kind {
             UpdateKind::Events(batch) => {
@@ -295,7 +295,7 @@ impl Member {
         Ok(())
     }
 
-    fn hear_ephemeral(&mut self, update: Update) -> Result<()> {
+    fn record_ephemeral_messages(&mut self, update: Update) -> Result<()> {
         if let UpdateKind::Events(batch) = update.kind {
             for event in batch.events()? {
                 let Some(Kind::Message(message)) = event.kind else { continue };

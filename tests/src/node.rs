@@ -42,7 +42,7 @@ pub struct Kit {
 impl Kit {
     /// Finds Node and the editors' packages on this machine. The error names the missing one.
     pub fn find() -> Result<Kit> {
-        has_node()?;
+        require_nodejs()?;
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("editors");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);
         // npm writes this file last.
@@ -104,7 +104,7 @@ impl Kit {
 }
 
 /// Fails unless a recent enough Node is installed.
-pub fn has_node() -> Result<()> {
+pub fn require_nodejs() -> Result<()> {
     let version = Command::new("node").arg("--version").output().ok().context("node is not here")?;
     let version = String::from_utf8_lossy(&version.stdout).trim().to_owned();
     let major = version.trim_start_matches('v').split('.').next().and_then(|major| major.parse::<u32>().ok());

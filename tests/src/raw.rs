@@ -50,14 +50,14 @@ impl RawClient {
     }
 
     /// Returns a copy of this client with one more text header.
-    pub fn with_text(&self, key: &'static str, value: &str) -> Result<RawClient> {
+    pub fn with_text_header(&self, key: &'static str, value: &str) -> Result<RawClient> {
         let mut other = self.clone();
         other.metadata.insert(key, value.parse().with_context(|| format!("{key}: {value:?}"))?);
         Ok(other)
     }
 
     /// Returns a copy of this client with one more binary header, whose key must end in `-bin`.
-    pub fn with_binary(&self, key: &'static str, value: &[u8]) -> RawClient {
+    pub fn with_binary_header(&self, key: &'static str, value: &[u8]) -> RawClient {
         let mut other = self.clone();
         other.metadata.insert_bin(key, BinaryMetadataValue::from_bytes(value));
         other
@@ -67,28 +67,28 @@ impl RawClient {
     pub async fn call(&self, method: &str, messages: Vec<Bytes>) -> Result<Bytes, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(futures::stream::iter(messages));
-        Ok(grpc.client_streaming(request, path(method)?, AsBytes).await?.into_inner())
+        Ok(grpc.client_streaming(request, path(method)?, RawBytesCodec).await?.into_inner())
     }
 
     /// Calls a server-streaming method. Responses that the test does not read stay queued at the server.
     pub async fn stream(&self, method: &str, message: Bytes) -> Result<Streaming<Bytes>, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(message);
-        Ok(grpc.server_streaming(request, path(method)?, AsBytes).await?.into_inner())
+        Ok(grpc.server_streaming(request, path(method)?, RawBytesCodec).await?.into_inner())
     }
 
     /// Calls any method, unary or streaming, and returns its first response.
     pub async fn first(&self, method: &str, messages: Vec<Bytes>) -> Result<Option<Bytes>, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(futures::stream::iter(messages));
-        grpc.streaming(request, path(method)?, AsBytes).await?.into_inner().message().await
+        grpc.streaming(request, path(method)?, RawBytesCodec).await?.into_inner().message().await
     }
 
     /// Opens a session's stream and sends nothing.
     pub async fn open(&self) -> Result<RawSession, Status> {
         let mut grpc = self.grpc().await?;
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING);
-        let replies = grpc.streaming(self.request(outgoing), path("SessionService/Connect")?, AsBytes).await?;
+        let replies = grpc.streaming(self.request(outgoing), path("SessionService/Connect")?, RawBytesCodec).await?;
         Ok(RawSession { frames, replies: replies.into_inner() })
     }
 
@@ -198,24 +198,24 @@ fn reply_of(frame: ServerFrame, sequence: u64) -> Result<Result<Reply, ClientErr
 
 /// A gRPC codec that passes messages through as raw bytes.
 #[derive(Debug, Clone, Copy, Default)]
-struct AsBytes;
+struct RawBytesCodec;
 
-impl Codec for AsBytes {
+impl Codec for RawBytesCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = AsBytes;
-    type Decoder = AsBytes;
+    type Encoder = RawBytesCodec;
+    type Decoder = RawBytesCodec;
 
-    fn encoder(&mut self) -> AsBytes {
-        AsBytes
+    fn encoder(&mut self) -> RawBytesCodec {
+        RawBytesCodec
     }
 
-    fn decoder(&mut self) -> AsBytes {
-        AsBytes
+    fn decoder(&mut self) -> RawBytesCodec {
+        RawBytesCodec
     }
 }
 
-impl Encoder for AsBytes {
+impl Encoder for RawBytesCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -226,7 +226,7 @@ impl Encoder for AsBytes {
     }
 }
 
-impl Decoder for AsBytes {
+impl Decoder for RawBytesCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -115,7 +115,7 @@ impl Site {
 
     /// Like [`Site::start`], but sets environment variables for the hosts, to override options.
     pub fn start_with(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
-        Site::start_on(layout, |_, mut place| {
+        Site::start_with_host_configs(layout, |_, mut place| {
             place.environment.extend(owned(environment));
             Ok(place)
         })
@@ -124,14 +124,17 @@ impl Site {
     /// Like [`Site::start_with`], but the hosts run the fault-injection build, see [`crate::faults`].
     pub fn start_with_faults(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
         let binary = faults_binary()?;
-        Site::start_on(layout, |_, mut place| {
+        Site::start_with_host_configs(layout, |_, mut place| {
             place.environment.extend(owned(environment));
             Ok(NodeConfig { binary: Some(binary.clone()), ..place })
         })
     }
 
     /// Like [`Site::start`], but `furnish` may change the launch settings of each host.
-    pub fn start_on(layout: Layout, furnish: impl Fn(usize, NodeConfig) -> Result<NodeConfig>) -> Result<Site> {
+    pub fn start_with_host_configs(
+        layout: Layout,
+        furnish: impl Fn(usize, NodeConfig) -> Result<NodeConfig>,
+    ) -> Result<Site> {
         let folder = tempfile::tempdir()?;
         let each = || (0..layout.hosts).map(|index| (index, format!("host-{index}")));
         let disks = match layout.disks {
@@ -153,7 +156,8 @@ impl Site {
             None => folder.path().join(name),
         };
         let data: Vec<PathBuf> = each().map(data).collect();
-        let place = |(index, _)| furnish(index, place_of(index, &data[index], network.as_ref(), clocks.get(index))?);
+        let place =
+            |(index, _)| furnish(index, host_node_config(index, &data[index], network.as_ref(), clocks.get(index))?);
         let hosts = each().map(place).collect::<Result<Vec<NodeConfig>>>()?;
         let edge = match network {
             Some(_) => NodeConfig {
@@ -163,7 +167,7 @@ impl Site {
             },
             None => NodeConfig { address: free_address()?, ..NodeConfig::default() },
         };
-        let cluster = Cluster::start_at(tempfile::tempdir()?, hosts, edge, layout.shards)?;
+        let cluster = Cluster::start_with_node_configs(tempfile::tempdir()?, hosts, edge, layout.shards)?;
         let supervisor = Supervisor::new(layout.hosts);
         Ok(Site { cluster, supervisor, disks, network, clocks, data, damages: Vec::new(), _folder: folder })
     }
@@ -297,7 +301,7 @@ fn owned<'a>(environment: &'a [(&str, &str)]) -> impl Iterator<Item = (String, S
     environment.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
 }
 
-fn place_of(index: usize, data: &Path, network: Option<&Network>, clock: Option<&Clock>) -> Result<NodeConfig> {
+fn host_node_config(index: usize, data: &Path, network: Option<&Network>, clock: Option<&Clock>) -> Result<NodeConfig> {
     let (address, inside, mut environment) = match network {
         Some(network) => (network.address(index), network.inside(index), insecure("HOST")),
         None => (free_address()?, Vec::new(), Vec::new()),

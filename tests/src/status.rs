@@ -21,7 +21,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const FOLLOWERS_APPLY_WITHIN: Duration = Duration::from_millis(250);
 const POLL: Duration = Duration::from_millis(50);
 
-pub async fn of_host(cluster: &Cluster, host: usize) -> Result<GetHostStatusResponse> {
+pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHostStatusResponse> {
     let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.host_address(host)))?;
     let ask = async {
@@ -43,14 +43,14 @@ pub async fn whole(cluster: &Cluster) -> Result<()> {
     let reached = furthest(&groups(cluster).await?);
     let deadline = Instant::now() + FOLLOWERS_APPLY_WITHIN;
     loop {
-        match all_agree(cluster, &reached).await {
+        match check_all_groups_caught_up(cluster, &reached).await {
             Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL).await,
             verdict => return verdict,
         }
     }
 }
 
-async fn all_agree(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> Result<()> {
+async fn check_all_groups_caught_up(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> Result<()> {
     let now = groups(cluster).await?;
     let table = cluster.table().await?;
     for (id, shard) in table.shards() {
@@ -61,10 +61,10 @@ async fn all_agree(cluster: &Cluster, reached: &BTreeMap<Option<u32>, u64>) -> R
 }
 
 /// Returns the highest index in the Raft log of any host. The cluster must have exactly one shard.
-pub async fn log_end(cluster: &Cluster) -> Result<u64> {
+pub async fn highest_log_index(cluster: &Cluster) -> Result<u64> {
     let mut end = 0;
     for host in 0..cluster.hosts() {
-        let last = only_shard(cluster, host).await?.last_index.unwrap_or_default();
+        let last = status_of_only_shard(cluster, host).await?.last_index.unwrap_or_default();
         end = end.max(last);
     }
     Ok(end)
@@ -74,15 +74,15 @@ pub async fn log_end(cluster: &Cluster) -> Result<u64> {
 /// snapshot.
 pub async fn have_purged_past(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {
     for host in hosts {
-        if only_shard(cluster, *host).await?.purged_index.is_none_or(|purged| purged <= index) {
+        if status_of_only_shard(cluster, *host).await?.purged_index.is_none_or(|purged| purged <= index) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-async fn only_shard(cluster: &Cluster, host: usize) -> Result<ShardStatus> {
-    let status = of_host(cluster, host).await.with_context(|| format!("host {host}"))?;
+async fn status_of_only_shard(cluster: &Cluster, host: usize) -> Result<ShardStatus> {
+    let status = fetch_host_status(cluster, host).await.with_context(|| format!("host {host}"))?;
     let [shard]: [ShardStatus; 1] = status.shards.try_into().map_err(|_| anyhow!("a cluster of one shard"))?;
     Ok(shard)
 }
@@ -93,7 +93,7 @@ type Groups = BTreeMap<Option<u32>, BTreeMap<NodeUuid, ShardStatus>>;
 async fn groups(cluster: &Cluster) -> Result<Groups> {
     let mut groups = Groups::new();
     for host in 0..cluster.hosts() {
-        let status = of_host(cluster, host).await.with_context(|| format!("host {host}"))?;
+        let status = fetch_host_status(cluster, host).await.with_context(|| format!("host {host}"))?;
         let node = NodeUuid(status.node_uuid.as_ref().try_into().context("a node's uuid")?);
         let shards = status.shards.into_iter().map(|shard| (Some(shard.shard), shard));
         for (group, replica) in shards.chain(status.metadata.map(|metadata| (None, metadata))) {

@@ -115,12 +115,13 @@ async fn act(
             continue;
         }
         let leaders = stage.leaders().await;
-        let is_whole = schedule.needs_full_replication() && stage.is_calm() && stage.is_whole().await;
+        let is_whole =
+            schedule.needs_full_replication() && stage.has_no_active_fault() && stage.is_fully_replicated().await;
         if let Some(choice) = schedule.choose(&stage.situation(&leaders, is_whole)) {
             if choice.kind.fills_a_disk() {
                 // Send large items to make the host need disk space. Any room will do, because all shards of a host
                 // share one write-ahead log.
-                workload.send_much(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
+                workload.send_max_size_items(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
             }
             stage.inflict(choice, &leaders).await?;
         }

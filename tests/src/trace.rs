@@ -69,7 +69,7 @@ struct RecordedEdit {
 pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
     let Some(path) = path_of(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
-        return Ok(take_turns(generate(0x5eed, stand_in_edits)));
+        return Ok(split_between_two_authors(generate(0x5eed, stand_in_edits)));
     };
     let recorded: Recorded = serde_json::from_str(&read(&path)?)?;
     ensure!(recorded.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
@@ -91,7 +91,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
 }
 
 /// Splits a sequential trace between two authors, in alternating runs of edits.
-fn take_turns(trace: Trace) -> ConcurrentTrace {
+fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
     const TURN: usize = 20;
     let mut authors = vec![Vec::new(), Vec::new()];
     for (index, transaction) in trace.transactions.into_iter().enumerate() {

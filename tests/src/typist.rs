@@ -29,7 +29,12 @@ const LEASE: Duration = Duration::from_secs(300);
 
 /// Sends each transaction as one item, pipelined as far as the session allows, and checks that the positions are
 /// consecutive.
-pub async fn type_in(session: &Session, queue: &str, transactions: &[Transaction], progress: &Progress) -> Result<()> {
+pub async fn send_transactions_as_items(
+    session: &Session,
+    queue: &str,
+    transactions: &[Transaction],
+    progress: &Progress,
+) -> Result<()> {
     let mut replies = FuturesOrdered::new();
     let mut remaining = transactions.iter();
     let mut next_item = 1;
@@ -166,7 +171,7 @@ pub async fn type_and_rebuild(
     let typing = tokio::spawn({
         let session = Session::open(client, &room).await.context("open the sender's session")?;
         async move {
-            let typed = type_in(&session, &queue, &transactions, &sent).await;
+            let typed = send_transactions_as_items(&session, &queue, &transactions, &sent).await;
             session.close().await;
             typed
         }

@@ -78,7 +78,7 @@ async fn run(damages: u64) -> Result<()> {
         let here = left.min(DAMAGES_A_CLUSTER);
         let mut site = Site::start_with(Layout::plain(HOSTS, SHARDS), environment)?;
         let run = Run { site: &mut site, dice: &mut dice, evidence: &mut evidence, is_staged: !environment.is_empty() };
-        let result = run.damage_again_and_again(here).await;
+        let result = run.run_damage_rounds(here).await;
         result.with_context(|| format!("seed {seed}\n{}", site.cluster().last_lines(30)))?;
         left -= here;
         if left == 0 {
@@ -100,7 +100,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn damage_again_and_again(mut self, damages: u64) -> Result<()> {
+    async fn run_damage_rounds(mut self, damages: u64) -> Result<()> {
         let client = self.site.cluster().client_with_room("writer", "ledger").await?;
         if self.is_staged {
             stuff(self.site, &client).await?;
@@ -135,7 +135,7 @@ impl Run<'_> {
         self.site.kill_host(victim)?;
         let flowed = ledger.flow(FAILOVER_WITHIN).await.with_context(|| format!("without host {victim}"))?;
         self.evidence.failover(flowed);
-        ledger.compare_clean().await.with_context(|| format!("without host {victim}"))?;
+        ledger.compare_and_fail_on_violation().await.with_context(|| format!("without host {victim}"))?;
         Ok(())
     }
 
@@ -149,7 +149,7 @@ impl Run<'_> {
                     self.site.wait_until_replicated(REPAIR_WITHIN).await?;
                     self.stop(ledger, victim).await?;
                 }
-                Part::Staged => self.stop_while_filled(victim).await?,
+                Part::Staged => self.kill_while_receiving_snapshot(victim).await?,
                 _ => bail!("the store has no such file"),
             }
         }
@@ -159,7 +159,7 @@ impl Run<'_> {
 
     /// Starts a stopped host with its store corrupted, so that it switches to an empty store and receives snapshots.
     /// Kills the host as soon as a staged snapshot file exists.
-    async fn stop_while_filled(&mut self, victim: usize) -> Result<()> {
+    async fn kill_while_receiving_snapshot(&mut self, victim: usize) -> Result<()> {
         let empties = self.site.damage(victim, Part::Current, Kind::Truncate, self.dice)?.context("no database")?;
         let before = store(self.site.data(victim))?;
         self.site.start_host(victim)?;

@@ -10,11 +10,11 @@ use conclave_document::Replica;
 use conclave_proto::v1::DescribeDocumentRequest;
 use conclave_tests::alone::{lose_leader, with_cluster};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::editor::{open, read_to, subscribe, type_as};
+use conclave_tests::editor::{open, push_edits_of_author, read_until_state_vector, subscribe};
 use conclave_tests::node::{EditorOptions, Kit, Protocol, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_tests::trace::{self, AuthoredEdit, ConcurrentTrace, Trace};
-use conclave_workload::news::{ROOT, described_text};
+use conclave_workload::news::{ROOT, root_text_from_json};
 use tokio::sync::watch;
 
 /// Maximum time that authors may be blocked during a failover.
@@ -37,13 +37,13 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
         let (clocks, known) = watch::channel(None);
         let reader = Session::open(&client, &format!("rooms/{room}")).await?;
         let reading = [subscribe(&reader, &document).await?, open(&client, &document).await?];
-        let reading = reading.map(|source| tokio::spawn(read_to(source, known.clone())));
+        let reading = reading.map(|source| tokio::spawn(read_until_state_vector(source, known.clone())));
         let mut typing = Vec::new();
         for (author, edits) in trace.authors.into_iter().enumerate() {
             let session = Session::open(&client, &format!("rooms/{room}")).await?;
             let (document, progress) = (document.clone(), progress.clone());
             typing.push(tokio::spawn(async move {
-                let typed = type_as(&session, &document, author, &edits, &progress).await;
+                let typed = push_edits_of_author(&session, &document, author, &edits, &progress).await;
                 session.close().await;
                 typed
             }));
@@ -64,16 +64,16 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
         for reader in reading {
             ensure!(reader.await?? == trace.end, "a reader's text differs from the trace's end");
         }
-        let late = read_to(open(&client, &document).await?, known).await?;
+        let late = read_until_state_vector(open(&client, &document).await?, known).await?;
         reader.close().await;
         ensure!(late == trace.end, "who opens the document at the end reads another text");
         let described =
             client.describe_document(DescribeDocumentRequest { name: document, ..Default::default() }).await?;
-        ensure!(described_text(&described.json)? == trace.end, "the described text differs from the trace's end");
+        ensure!(root_text_from_json(&described.json)? == trace.end, "the described text differs from the trace's end");
         for replica in replicas.iter().filter(|replica| replica.clocks() == end) {
             ensure!(replica.text(ROOT) == trace.end, "an author's text differs from the trace's end");
         }
-        read_by_others(&*cluster.lock().await, room, &trace.end).await?;
+        check_yjs_and_pycrdt_read_text(&*cluster.lock().await, room, &trace.end).await?;
         let (gap, at) = progress.longest_gap();
         eprintln!("{count} updates, longest gap {gap:.2?} from {at:.2?}");
         ensure!(gap <= LONGEST_GAP, "the authors stood still for {gap:?}, allowed are {LONGEST_GAP:?}");
@@ -85,7 +85,7 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
 }
 
 /// Checks that Yjs and pycrdt read the same text. The test counts as skipped if either is not installed.
-async fn read_by_others(cluster: &Cluster, room: &str, end: &str) -> Result<()> {
+async fn check_yjs_and_pycrdt_read_text(cluster: &Cluster, room: &str, end: &str) -> Result<()> {
     let (gateway, token) = (cluster.address(), cluster.token("reader").await?);
     for protocol in [Protocol::YWebsocket, Protocol::Pycrdt] {
         let opening =

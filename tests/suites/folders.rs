@@ -49,11 +49,11 @@ const LATER: RangeInclusive<u64> = 2..=u64::MAX;
 
 /// Waits until a host serves from a store numbered within `stores` and is a voter in all groups.
 async fn rebuilt(cluster: &Cluster, host: usize, stores: RangeInclusive<u64>) -> Result<()> {
-    serves_at(cluster, cluster.host_address(host), stores).await
+    wait_until_serving_at_address(cluster, cluster.host_address(host), stores).await
 }
 
 /// Like [`rebuilt`], for the host at `address`.
-async fn serves_at(cluster: &Cluster, address: &str, stores: RangeInclusive<u64>) -> Result<()> {
+async fn wait_until_serving_at_address(cluster: &Cluster, address: &str, stores: RangeInclusive<u64>) -> Result<()> {
     eventually("the host serves", || async {
         let status = cluster.status()?;
         let own = status.iter().find(|status| status["host"] == json!(address)).context("not in the table")?;
@@ -121,7 +121,7 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
         cluster.client_with_room("ada", "kept").await?;
         for host in 0..3 {
             let data = cluster.data_folder(host);
-            knows_its_cluster(&data).await?;
+            wait_until_cluster_id_is_recorded(&data).await?;
             cluster.stop_host(host).await?;
             fs::rename(&data, data.with_extension("other"))?;
         }
@@ -134,7 +134,7 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
         send(&client, 1).await?;
 
         let data = cluster.data_folder(1);
-        knows_its_cluster(&data).await?;
+        wait_until_cluster_id_is_recorded(&data).await?;
         cluster.stop_host(1).await?;
         fs::rename(&data, data.with_extension("own"))?;
         fs::rename(data.with_extension("other"), &data)?;
@@ -164,7 +164,7 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
 
 /// Waits until the cluster id is recorded in a data folder. The cluster already serves when a majority of hosts is
 /// initialised, so the remaining host may record the id later.
-async fn knows_its_cluster(folder: &Path) -> Result<()> {
+async fn wait_until_cluster_id_is_recorded(folder: &Path) -> Result<()> {
     eventually("a folder that knows its cluster", || async { identity(folder, "cluster").map(drop) }).await
 }
 
@@ -224,12 +224,12 @@ async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<(
         let mut cluster = Cluster::start(3, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;
         send(&client, 5).await?;
-        knows_its_cluster(&cluster.data_folder(2)).await?;
+        wait_until_cluster_id_is_recorded(&cluster.data_folder(2)).await?;
         let (successor, address) = start_on_folder_of(&cluster, 2)?;
         waits_for_store(&successor).await?;
         send(&client, 5).await?;
         cluster.stop_host(2).await?;
-        serves_at(&cluster, &address, FIRST).await?;
+        wait_until_serving_at_address(&cluster, &address, FIRST).await?;
 
         // Kill another host, so that every write needs the new process on the old folder for its quorum.
         cluster.kill_host(0)?;
@@ -249,7 +249,7 @@ async fn a_second_host_on_a_folder_in_use_exits_without_changing_it() -> Result<
         let client = cluster.client_with_room("ada", "kept").await?;
         send(&client, 3).await?;
         let data = cluster.data_folder(0);
-        knows_its_cluster(&data).await?;
+        wait_until_cluster_id_is_recorded(&data).await?;
         let known = fs::read(data.join("conclave-identity"))?;
         let (mut second, _) = start_on_folder_of(&cluster, 0)?;
         waits_for_store(&second).await?;

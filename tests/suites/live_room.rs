@@ -18,7 +18,7 @@ use conclave_tests::cluster::Cluster;
 use conclave_tests::editor::holds;
 use conclave_tests::member::{Complete, Member, name_of};
 use conclave_types::YjsClient;
-use conclave_workload::news::{Assembly, ROOT, described_text};
+use conclave_workload::news::{Assembly, ROOT, root_text_from_json};
 use conclave_workload::patience::eventually;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
@@ -119,7 +119,7 @@ struct Watched {
 }
 
 /// Kills the room's leader after a third of the run, and restarts it halfway through.
-async fn lose_host(cluster: Arc<Mutex<Cluster>>, room: &str, until: Instant) -> Result<()> {
+async fn kill_and_restart_leader(cluster: Arc<Mutex<Cluster>>, room: &str, until: Instant) -> Result<()> {
     tokio::time::sleep_until(until - LIVELY_FOR * 2 / 3).await;
     let leader = cluster.lock().await.leader_of(room).await?;
     cluster.lock().await.kill_host(leader)?;
@@ -147,7 +147,7 @@ async fn twenty_active_members_converge_after_a_leader_kill() {
             .collect();
         drop(stopped);
         let watching = tokio::spawn(watch(observer.clone(), "lively", completed));
-        lose_host(cluster.clone(), "lively", until).await?;
+        kill_and_restart_leader(cluster.clone(), "lively", until).await?;
         let mut stopped = 0;
         while stopped < MEMBERS && stops.recv().await.is_some() {
             stopped += 1;
@@ -173,7 +173,7 @@ async fn twenty_active_members_converge_after_a_leader_kill() {
         let last_message = *log.keys().next_back().context("nobody posted anything")?;
         complete.send_replace(Some(Complete { last_message, clocks: clocks.clone() }));
         let describe = DescribeDocumentRequest { name: document.into(), ..Default::default() };
-        let text = described_text(&observer.describe_document(describe).await?.json)?;
+        let text = root_text_from_json(&observer.describe_document(describe).await?.json)?;
         let (mut ephemeral, mut comings) = (0, 0);
         for (index, member) in living.into_iter().enumerate() {
             let memory = member.await?.with_context(|| name_of(index))?;

@@ -8,7 +8,7 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use conclave_auth::{CLAIMS_HEADER, Claims, OpenRooms, Rights, Role as ParticipantRole, sign_claims};
+use conclave_auth::{AccessibleRooms, CLAIMS_HEADER, Claims, Rights, Role as ParticipantRole, sign_claims};
 use conclave_client::Client;
 use conclave_proto::v1::ack_deliveries_response::Result as Acked;
 use conclave_proto::v1::{
@@ -16,12 +16,12 @@ use conclave_proto::v1::{
     ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_tests::cluster::{NodeConfig, faults_binary, free_address};
-use conclave_tests::faults::{on_site, with_faults};
+use conclave_tests::faults::{run_test_on_site, with_faults};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::{Disks, IMAGE_MIB, Layout, Site};
-use conclave_tests::status::{have_purged_past, log_end};
+use conclave_tests::status::{have_purged_past, highest_log_index};
 use conclave_tests::tampering::Tampering;
 use conclave_types::Timestamp;
 use conclave_workload::patience::eventually;
@@ -37,7 +37,7 @@ fn plain() -> Layout {
     Layout::plain(3, 1)
 }
 
-fn on_images() -> Layout {
+fn layout_with_disk_images() -> Layout {
     Layout { disks: Disks::Images { mib: IMAGE_MIB }, ..plain() }
 }
 
@@ -66,7 +66,7 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
-    with_faults(name, on_images(), &NO_BUG, async |site| {
+    with_faults(name, layout_with_disk_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         restart_with_bug(site).await?;
         receipts.send(30).await?;
@@ -157,7 +157,7 @@ fn a_replica_without_a_majority_answers_no_read() {
         site.start_host(behind)?;
         let address = site.cluster().host_address(behind).to_owned();
         let connected = eventually("a connection", || RawClient::connect(&address)).await?;
-        let host = connected.with_binary(CLAIMS_HEADER, &claims);
+        let host = connected.with_binary_header(CLAIMS_HEADER, &claims);
         let until = Instant::now() + ASKED_FOR;
         let mut refusals = 0;
         while Instant::now() < until {
@@ -190,7 +190,7 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
         project: key.project.clone(),
         participant: "reader".parse()?,
         role: ParticipantRole::User,
-        rooms: OpenRooms::All,
+        rooms: AccessibleRooms::All,
         rights: Rights::admin(),
         expires: now.plus_ms(3_600_000),
     };
@@ -233,7 +233,7 @@ fn terms_led(log: &str) -> Result<Vec<u64>> {
 /// Catches the planted bug that drops the last log entry when the log is opened.
 #[test]
 fn the_last_entry_survives_a_power_cut_of_all_hosts() {
-    with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", on_images(), &NO_BUG, async |site| {
+    with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", layout_with_disk_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         let all = [0, 1, 2];
@@ -267,11 +267,11 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
         place.listen = (host == BEHIND).then(|| listen.clone());
         Ok(place)
     };
-    let site = || Site::start_on(plain(), furnish);
-    on_site("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
+    let site = || Site::start_with_host_configs(plain(), furnish);
+    run_test_on_site("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
         let tampering = Tampering::start(site.cluster().host_address(BEHIND), listen.clone())?;
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        let end = log_end(site.cluster()).await?;
+        let end = highest_log_index(site.cluster()).await?;
         site.kill_host(BEHIND)?;
         for number in 0..GENUINE {
             receipts.send_body(format!("item {number} is genuine").into()).await?;

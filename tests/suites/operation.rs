@@ -175,7 +175,7 @@ async fn a_data_folder_survives_restarts_and_refuses_other_clusters() -> Result<
 
         let other_count = refusal(&["dev", "--data", data_flag, "--hosts", "1"], &[]).await?;
         says(&other_count, &["holds a cluster of 3 hosts", "--hosts is 1", "--hosts 3"])?;
-        hosts_refuse_it(&data).await?;
+        check_other_cluster_refuses_folder(&data).await?;
 
         let dev = Dev::start(&["--data", data_flag]).await?;
         says(&dev.run(&["rooms", "get", "kept"]).await?, &["colour", "green"])?;
@@ -188,7 +188,7 @@ async fn a_data_folder_survives_restarts_and_refuses_other_clusters() -> Result<
 }
 
 /// Checks that a host with other cluster settings refuses a folder of the cluster in `data`.
-async fn hosts_refuse_it(data: &Path) -> Result<()> {
+async fn check_other_cluster_refuses_folder(data: &Path) -> Result<()> {
     let plan: Value = serde_json::from_str(&std::fs::read_to_string(data.join("dev.json"))?)?;
     let token = plan["cluster_token"].as_str().context("a token")?;
     let hosts: Vec<&str> = plan["hosts"].as_array().context("hosts")?.iter().filter_map(Value::as_str).collect();

@@ -61,11 +61,11 @@ fn power_cuts_lose_no_acknowledged_write() {
 async fn run(cuts: u64) -> Result<()> {
     let seed = seed_of_run("power");
     let mut site = Site::start(LAYOUT)?;
-    let result = cut_again_and_again(&mut site, cuts, seed).await;
+    let result = run_power_cut_rounds(&mut site, cuts, seed).await;
     result.with_context(|| format!("seed {seed}\n{}", site.cluster().last_lines(30)))
 }
 
-async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()> {
+async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<()> {
     let mut dice = Dice::new(seed);
     let mut evidence = Evidence::default();
     for (kind, victims) in KINDS {
@@ -100,7 +100,8 @@ async fn cut_again_and_again(site: &mut Site, cuts: u64, seed: u64) -> Result<()
         ledger.flow(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         site.wait_until_replicated(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         ensure!(site.endings().is_empty(), "after cut {cut} of {hosts:?}: {:?}", site.endings());
-        let account = ledger.compare_clean().await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
+        let account =
+            ledger.compare_and_fail_on_violation().await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         evidence.fact("writes and reads", account);
         evidence.save()?;
     }

@@ -71,13 +71,13 @@ fn steps(page: &str) -> Vec<Step> {
 }
 
 /// Runs a command as a terminal does, and returns the lines that it prints.
-async fn type_in(command: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
+async fn run_shell_command(command: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("exec {command}")]);
-    lines_of(shell, environment).await
+    run_and_collect_output_lines(shell, environment).await
 }
 
-async fn lines_of(mut shell: Command, environment: &[(&str, String)]) -> Result<Vec<String>> {
+async fn run_and_collect_output_lines(mut shell: Command, environment: &[(&str, String)]) -> Result<Vec<String>> {
     shell.envs(environment.iter().map(|(key, value)| (key, value)));
     let output = shell.stdin(Stdio::null()).kill_on_drop(true).output().await?;
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -89,14 +89,14 @@ async fn lines_of(mut shell: Command, environment: &[(&str, String)]) -> Result<
 /// that bash at the latest.
 async fn type_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     const AS_A_PERSON: &str = "set -em; shopt -s expand_aliases; alias conclave='setpriv --pdeathsig KILL conclave'";
-    let (folder, block) = (TempDir::new()?, on_free_ports(block)?);
+    let (folder, block) = (TempDir::new()?, replace_ports_with_free_ones(block)?);
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("{AS_A_PERSON}\n{block}\nwait")]).current_dir(&folder).env("TMPDIR", folder.path());
-    lines_of(bash, environment).await
+    run_and_collect_output_lines(bash, environment).await
 }
 
 /// Replaces the block's loopback ports with free ones, because the documented ports may be in use on a test machine.
-fn on_free_ports(block: &str) -> Result<String> {
+fn replace_ports_with_free_ones(block: &str) -> Result<String> {
     const LOOPBACK: &str = "127.0.0.1:";
     let port = |rest: &str| rest.chars().take_while(char::is_ascii_digit).collect::<String>();
     let mut block = block.to_owned();
@@ -109,11 +109,11 @@ fn on_free_ports(block: &str) -> Result<String> {
 /// Returns the first expected line that is missing from the output or out of order.
 fn missing<'a>(printed: &[String], shown: &'a [String]) -> Option<&'a str> {
     let mut printed = printed.iter();
-    shown.iter().find(|shown| !printed.any(|printed| is_like(printed, shown))).map(String::as_str)
+    shown.iter().find(|shown| !printed.any(|printed| line_matches_expected(printed, shown))).map(String::as_str)
 }
 
 /// Compares a printed line with an expected one. `…` matches any text, and runs of spaces count as one.
-fn is_like(printed: &str, shown: &str) -> bool {
+fn line_matches_expected(printed: &str, shown: &str) -> bool {
     let narrow = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let (printed, shown) = (narrow(printed), narrow(shown));
     let Some((first, others)) = shown.split_once('…') else { return printed == shown };
@@ -128,7 +128,7 @@ fn is_like(printed: &str, shown: &str) -> bool {
 }
 
 /// Returns the path of a file in the checkout that runs the test, which may differ from the one that compiled it.
-fn of_checkout(path: &str) -> Result<PathBuf> {
+fn path_in_checkout(path: &str) -> Result<PathBuf> {
     Ok(Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("..").join(path))
 }
 
@@ -140,12 +140,12 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
         Ok(NodeConfig { address: free_address()?, binary: Some(program.to_owned()), data, ..NodeConfig::default() })
     };
     let (host, gateway) = (place("host-0")?, place("gateway")?);
-    Cluster::start_at(folder, vec![host], gateway, 4)
+    Cluster::start_with_node_configs(folder, vec![host], gateway, 4)
 }
 
 /// Runs all commands of a page with `program`, against a new cluster of the same binary.
-async fn type_page(path: &str, program: &Path) -> Result<()> {
-    let steps = steps(&std::fs::read_to_string(of_checkout(path)?)?);
+async fn run_commands_of_page(path: &str, program: &Path) -> Result<()> {
+    let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
@@ -174,7 +174,7 @@ async fn type_page(path: &str, program: &Path) -> Result<()> {
             typed += 1;
             let lines = match is_block {
                 true => type_in_bash(command, &environment).await,
-                false => type_in(command, &environment).await,
+                false => run_shell_command(command, &environment).await,
             };
             printed.extend(lines.with_context(|| format!("{path}: `{command}`"))?);
         }
@@ -188,12 +188,12 @@ async fn type_page(path: &str, program: &Path) -> Result<()> {
 
 #[tokio::test]
 async fn the_readme_commands_print_the_documented_output() -> Result<()> {
-    within(type_page("README.md", &binary()?)).await
+    within(run_commands_of_page("README.md", &binary()?)).await
 }
 
 #[tokio::test]
 async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
-    within(type_page("docs/quickstart.md", &binary()?)).await
+    within(run_commands_of_page("docs/quickstart.md", &binary()?)).await
 }
 
 #[tokio::test]
@@ -206,27 +206,27 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     }
     let folder = TempDir::new()?;
     let mut pack = Command::new("sh");
-    pack.arg(of_checkout(PACK)?).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
+    pack.arg(path_in_checkout(PACK)?).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
     // Use fast compression. The setting for releases takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
-    let packed = lines_of(pack, &[]).await.context(PACK)?;
+    let packed = run_and_collect_output_lines(pack, &[]).await.context(PACK)?;
     let [archive, package] = packed.as_slice() else { anyhow::bail!("not an archive and a package: {packed:?}") };
 
     let unpacked = folder.path().join("unpacked");
     std::fs::create_dir(&unpacked)?;
     let mut tar = Command::new("tar");
     tar.args(["--extract", "--strip-components=1", "--file", archive, "--directory"]).arg(&unpacked);
-    lines_of(tar, &[]).await.context("tar")?;
+    run_and_collect_output_lines(tar, &[]).await.context("tar")?;
     let mut held: Vec<_> = std::fs::read_dir(&unpacked)?.map(|entry| Ok(entry?.file_name())).collect::<Result<_>>()?;
     held.sort();
     ensure!(held == ["LICENSE", "README.md", "conclave"], "the archive holds {held:?}");
     let program = unpacked.join("conclave");
-    within(type_page("docs/quickstart.md", &program)).await?;
+    within(run_commands_of_page("docs/quickstart.md", &program)).await?;
 
     let root = folder.path().join("root");
     let mut dpkg = Command::new("dpkg-deb");
     dpkg.args(["--extract", package]).arg(&root);
-    lines_of(dpkg, &[]).await.context("dpkg-deb")?;
+    run_and_collect_output_lines(dpkg, &[]).await.context("dpkg-deb")?;
     for role in ["host", "gateway"] {
         within(check_service(&root, role)).await.with_context(|| format!("conclave-{role}.service"))?;
     }
@@ -244,7 +244,7 @@ async fn check_service(root: &Path, role: &str) -> Result<()> {
     let [program, typed_role, "--config", config] = words[..] else { anyhow::bail!("another command: {command}") };
     // Copy the configuration, with the test's own paths and ports.
     let text = std::fs::read_to_string(below_root(config))?;
-    let text = on_free_ports(&text)?.replace("\"/", &format!("\"{}/", root.display()));
+    let text = replace_ports_with_free_ones(&text)?.replace("\"/", &format!("\"{}/", root.display()));
     let own = root.join(format!("{role}.toml"));
     std::fs::write(&own, text)?;
     std::fs::write(root.join("etc/conclave/token"), CLUSTER_TOKEN)?;
@@ -293,7 +293,7 @@ async fn doctor_reports_a_wrong_token_and_a_port_in_use() -> Result<()> {
 
 #[test]
 fn the_docs_summary_lists_every_page() -> Result<()> {
-    let docs = of_checkout("docs")?;
+    let docs = path_in_checkout("docs")?;
     let summary = std::fs::read_to_string(docs.join("SUMMARY.md"))?;
     for folder in ["", "adr/", "design/"] {
         for entry in std::fs::read_dir(docs.join(folder))? {
@@ -319,10 +319,10 @@ fn markdown_is_parsed_into_commands_and_expected_output() {
 #[test]
 fn output_matching_ignores_only_ellipses_spacing_and_extra_lines() {
     for shown in ["jobs    1   acked", "jobs … acked", "…", "jobs …", "… 1 …"] {
-        assert!(is_like("jobs  1  acked", shown), "{shown}");
+        assert!(line_matches_expected("jobs  1  acked", shown), "{shown}");
     }
     for shown in ["jobs", "jobs … stale", "… 2 …", "jobs 1 acked …"] {
-        assert!(!is_like("jobs  1  acked", shown), "{shown}");
+        assert!(!line_matches_expected("jobs  1  acked", shown), "{shown}");
     }
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
     assert_eq!(missing(&lines(&["a", "b", "c"]), &lines(&["a", "c"])), None);

@@ -61,7 +61,7 @@ async fn send(client: &Client, until: Instant) -> Result<u64> {
 async fn terms(cluster: &Cluster) -> Result<Vec<Vec<u64>>> {
     let mut terms = Vec::new();
     for host in 0..cluster.hosts() {
-        terms.push(status::of_host(cluster, host).await?.shards.iter().map(|shard| shard.term).collect());
+        terms.push(status::fetch_host_status(cluster, host).await?.shards.iter().map(|shard| shard.term).collect());
     }
     Ok(terms)
 }

@@ -40,7 +40,7 @@ pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, pro
         tokio::spawn(async move { closed(&mut client, window, tally).await })
     };
     let tasks: Vec<_> = clients.into_iter().map(send).collect();
-    let used = Probe::over_round(&[], processes, 0, &tally).await?;
+    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
     for task in tasks {
         tally.add(&task.await??);
     }
@@ -81,7 +81,7 @@ impl Share {
     /// Records an acknowledged item. The last item ends the round for all consumers.
     pub fn done(&mut self, begun: Instant) {
         self.tally.done(begun, Instant::now());
-        if self.tally.done_by_all() >= self.items as u64 {
+        if self.tally.completed_by_all_sessions() >= self.items as u64 {
             self.over.cancel();
         }
     }
@@ -110,6 +110,10 @@ pub async fn receive_round<C: Future<Output = Result<Share>> + Send + 'static>(
     for share in consumed?? {
         tally.add(&share?.tally);
     }
-    ensure!(tally.done_by_all() == items as u64, "{} acks for {items} items", tally.done_by_all());
+    ensure!(
+        tally.completed_by_all_sessions() == items as u64,
+        "{} acks for {items} items",
+        tally.completed_by_all_sessions()
+    );
     Ok(Round { latency_us: tally.latency_us, used })
 }

@@ -38,7 +38,7 @@ fn rounds(usual: usize) -> Result<usize> {
 }
 
 /// Runs each system once per round. The number of rounds is `CONCLAVE_BENCH_ROUNDS`, or `usual` if that is unset.
-pub async fn in_turn<S: Copy, T>(
+pub async fn run_systems_alternately<S: Copy, T>(
     usual: usize,
     order: &[S],
     name: impl Fn(S) -> &'static str,
@@ -61,7 +61,7 @@ pub async fn in_turn<S: Copy, T>(
 pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     let mut order = peers.to_vec();
     order.insert(1.min(order.len()), System::Ours);
-    let all = in_turn(ROUNDS, &order, System::name, turn).await?;
+    let all = run_systems_alternately(ROUNDS, &order, System::name, turn).await?;
     let (ours, peers): (Vec<_>, Vec<_>) = all.into_iter().partition(|turns| turns.system == System::Ours);
     let mut rows = Vec::new();
     for peer in &peers {

@@ -52,7 +52,7 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let is_sustained = what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained");
-    if before::is_asked() {
+    if before::is_comparison_requested() {
         before::binary()?;
         ensure!(!is_sustained && what != "rabbitmq", "only `nats` and `yjs` compare with an earlier build\n\n{USAGE}");
     }
@@ -63,13 +63,13 @@ async fn run(what: &str) -> Result<()> {
         return Ok(());
     }
     let rows = match what {
-        "nats" if before::is_asked() => comparison::run(&[System::Before]).await?,
+        "nats" if before::is_comparison_requested() => comparison::run(&[System::Before]).await?,
         "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
-    let name = if before::is_asked() { format!("{what}-before") } else { what.to_owned() };
+    let name = if before::is_comparison_requested() { format!("{what}-before") } else { what.to_owned() };
     let path = report::publish(Path::new(RESULTS), &name, &rows)?;
     println!("\n{}\n{}", report::machine(), path.display());
     Ok(())

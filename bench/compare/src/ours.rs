@@ -19,7 +19,7 @@ impl Ours {
     }
 
     pub async fn before() -> Result<Ours> {
-        Ok(Ours { bench: Bench::start_built(before::binary()?).await? })
+        Ok(Ours { bench: Bench::start_with_binary(before::binary()?).await? })
     }
 }
 

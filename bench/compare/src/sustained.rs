@@ -20,7 +20,7 @@ use conclave_bench::sustained::work::{BATCHES, Batch};
 use conclave_bench::usage::BackgroundLoad;
 
 use crate::cluster::Processes;
-use crate::comparison::in_turn;
+use crate::comparison::run_systems_alternately;
 use crate::nats::{Fsync, Nats};
 use crate::work::System;
 
@@ -63,7 +63,7 @@ pub struct Sent {
 }
 
 pub async fn run() -> Result<Vec<Row>> {
-    let all = in_turn(ROUNDS, &ORDER, System::name, turn).await?;
+    let all = run_systems_alternately(ROUNDS, &ORDER, System::name, turn).await?;
     let (ours, peers): (Vec<_>, Vec<_>) = all.into_iter().partition(|turns| turns.system == System::Ours);
     Ok(rows::rows(&ours[0], &peers))
 }
@@ -71,13 +71,13 @@ pub async fn run() -> Result<Vec<Row>> {
 /// Starts a system and measures it with every batch size.
 async fn turn(system: System) -> Result<Vec<Sent>> {
     match system {
-        System::Ours => Box::pin(all_sizes(Bench::start().await?)).await,
-        System::Nats(fsync) => Box::pin(all_sizes(Nats::start(fsync).await?)).await,
+        System::Ours => Box::pin(measure_all_batch_sizes(Bench::start().await?)).await,
+        System::Nats(fsync) => Box::pin(measure_all_batch_sizes(Nats::start(fsync).await?)).await,
         System::Before | System::RabbitMq => anyhow::bail!("only NATS is compared in this"),
     }
 }
 
-async fn all_sizes(site: impl Site) -> Result<Vec<Sent>> {
+async fn measure_all_batch_sizes(site: impl Site) -> Result<Vec<Sent>> {
     let mut all = Vec::with_capacity(BATCHES.len());
     for (index, batch) in BATCHES.into_iter().enumerate() {
         let sent = size(&site, &format!("sustained-{index}"), batch).await;

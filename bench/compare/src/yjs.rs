@@ -60,12 +60,14 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     }
     let asked = if groups.is_empty() { GROUPS.map(str::to_owned).to_vec() } else { groups.to_vec() };
     let setting = Setting { kit: Kit::find()?, paper: Paper::load()?, asked };
-    let order = if before::is_asked() {
+    let order = if before::is_comparison_requested() {
         vec![System::Before, System::Ours]
     } else {
         vec![System::Hocuspocus, System::Ours, System::YWebsocket]
     };
-    let turns = comparison::in_turn(ROUNDS, &order, System::name, async |system| turn(system, &setting).await).await?;
+    let turns =
+        comparison::run_systems_alternately(ROUNDS, &order, System::name, async |system| turn(system, &setting).await)
+            .await?;
     let (ours, peers): (Vec<_>, Vec<_>) = turns.into_iter().partition(|turns| turns.system == System::Ours);
     Ok(rows::rows(&ours[0], &peers, &setting.kit))
 }
@@ -75,7 +77,7 @@ async fn turn(system: System, setting: &Setting) -> Result<Turn> {
         System::Hocuspocus => Box::pin(setting.works(system, &Peer::hocuspocus(&setting.kit).await?)).await,
         System::YWebsocket => Box::pin(setting.works(system, &Peer::y_websocket(&setting.kit).await?)).await,
         System::Ours => Box::pin(setting.ours(Bench::start().await?)).await,
-        System::Before => Box::pin(setting.ours(Bench::start_built(before::binary()?).await?)).await,
+        System::Before => Box::pin(setting.ours(Bench::start_with_binary(before::binary()?).await?)).await,
     }
 }
 

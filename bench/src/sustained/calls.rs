@@ -132,7 +132,7 @@ impl Calls {
     }
 
     /// Returns the given quantile of the time from first attempt to final reply, in milliseconds.
-    pub fn answered_ms(&self, quantile: f64) -> f64 {
+    pub fn response_time_ms(&self, quantile: f64) -> f64 {
         self.answered_us.value_at_quantile(quantile) as f64 / 1e3
     }
 
@@ -213,7 +213,7 @@ mod tests {
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (1, 1, 0));
         assert!(calls.longest_ms() >= 300.0, "{}", calls.longest_ms());
-        assert!(calls.answered_ms(1.0) >= 300.0, "{}", calls.answered_ms(1.0));
+        assert!(calls.response_time_ms(1.0) >= 300.0, "{}", calls.response_time_ms(1.0));
     }
 
     #[tokio::test(start_paused = true)]

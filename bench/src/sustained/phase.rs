@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use super::calls::{Calls, Failure, call};
 use super::work::Batch;
 use crate::load::Bodies;
-use crate::open_loop::wait_until_due;
+use crate::open_loop::sleep_coarsely_until;
 
 /// Time between two lines of progress, and between two points of the plot.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ impl fmt::Display for Interval {
             calls.ms(0.99),
             calls.longest_ms()
         )?;
-        write!(f, " ({:.0} and {:.0} from their start)", calls.answered_ms(0.99), calls.answered_ms(1.0))?;
+        write!(f, " ({:.0} and {:.0} from their start)", calls.response_time_ms(0.99), calls.response_time_ms(1.0))?;
         write!(f, ", {}", calls.troubles())
     }
 }
@@ -218,15 +218,15 @@ fn starts(pace: Pace, clients: usize, begun: Instant, shared: &Arc<Shared>) -> R
     let shared = shared.clone();
     let pacer = thread::Builder::new().name("pacer".into());
     #[expect(clippy::disallowed_methods, reason = "a runtime that is busy would send late, and hide it")]
-    let pacer = pacer.spawn(move || give_starts(rate, begun, &senders, &shared))?;
+    let pacer = pacer.spawn(move || schedule_call_starts(rate, begun, &senders, &shared))?;
     Ok((receivers.into_iter().map(Starts::Paced).collect(), Some(pacer)))
 }
 
 /// Schedules calls round-robin over the clients, until the phase is over or a client is too far behind.
-fn give_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
+fn schedule_call_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
     for index in 0.. {
         let due = begun + due_after(index, rate);
-        wait_until_due(due.min(shared.until()));
+        sleep_coarsely_until(due.min(shared.until()));
         if due >= shared.until() || clients[index as usize % clients.len()].try_send(due).is_err() {
             return;
         }
@@ -281,7 +281,7 @@ mod tests {
         let calls = shared.calls.lock();
         assert_eq!(calls.acknowledged, 2);
         assert!(calls.longest_ms() >= 2_000.0, "{}", calls.longest_ms());
-        assert!((1_000.0..1_100.0).contains(&calls.answered_ms(1.0)), "{}", calls.answered_ms(1.0));
+        assert!((1_000.0..1_100.0).contains(&calls.response_time_ms(1.0)), "{}", calls.response_time_ms(1.0));
     }
 
     #[tokio::test(start_paused = true)]

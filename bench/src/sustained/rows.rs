@@ -72,8 +72,8 @@ impl Measured {
         vec![
             gate("p99", calls.ms(0.99), "ms", P99_MS),
             gate("longest", calls.longest_ms(), "ms", LONGEST_MS),
-            gate("p99 from the start of a call", calls.answered_ms(0.99), "ms", P99_MS),
-            gate("longest from the start of a call", calls.answered_ms(1.0), "ms", LONGEST_MS),
+            gate("p99 from the start of a call", calls.response_time_ms(0.99), "ms", P99_MS),
+            gate("longest from the start of a call", calls.response_time_ms(1.0), "ms", LONGEST_MS),
             gate("elections", loaded.elections as f64, "", 0.0),
             gate("unknown outcomes", unknown as f64, "", 0.0),
             gate("memory of a host, peak", readings.memory_peak_mib, "MiB", MEMORY_MIB),

@@ -58,7 +58,7 @@ impl Panel {
                 ("p50", line(|interval| interval.calls.ms(0.5))),
                 ("p99", line(|interval| interval.calls.ms(0.99))),
                 ("longest", line(|interval| interval.calls.longest_ms())),
-                ("longest from its start", line(|interval| interval.calls.answered_ms(1.0))),
+                ("longest from its start", line(|interval| interval.calls.response_time_ms(1.0))),
             ],
         }
     }

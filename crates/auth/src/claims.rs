@@ -12,7 +12,7 @@ pub struct Claims {
     pub participant: ParticipantName,
     /// The participant's default role. The participant can declare another role when it attaches.
     pub role: Role,
-    pub rooms: OpenRooms,
+    pub rooms: AccessibleRooms,
     pub rights: Rights,
     /// Expiry time of the participant's token.
     pub expires: Timestamp,
@@ -34,7 +34,7 @@ pub struct UnknownRole;
 
 /// The rooms of the project that the claims give access to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenRooms {
+pub enum AccessibleRooms {
     All,
     One(RoomName),
 }
@@ -47,7 +47,7 @@ pub struct Rights {
     pub rooms: RoomRights,
     pub queues: QueueRights,
     pub messaging: MessagingRights,
-    pub sync: SyncRights,
+    pub sync: PathRights,
 }
 
 /// Permissions on rooms. The default grants none.
@@ -92,16 +92,16 @@ pub struct MessagingRights {
 
 /// The documents that the participant may open and edit. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum SyncRights {
+pub enum PathRights {
     #[default]
     None,
     All,
     /// The first matching pattern decides the access. A path that matches no pattern is denied.
-    Paths(Vec<SyncPath>),
+    Paths(Vec<GrantedPath>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SyncPath {
+pub struct GrantedPath {
     pub pattern: PathPattern,
     pub read_only: bool,
 }
@@ -149,10 +149,10 @@ impl Rights {
 
 impl Claims {
     /// True if the claims cover this room. Does not check the permissions within the room.
-    pub fn open_room(&self, room: &RoomName) -> bool {
+    pub fn covers_room(&self, room: &RoomName) -> bool {
         match &self.rooms {
-            OpenRooms::All => true,
-            OpenRooms::One(open) => open == room,
+            AccessibleRooms::All => true,
+            AccessibleRooms::One(open) => open == room,
         }
     }
 
@@ -168,7 +168,7 @@ impl Claims {
 
     /// True if scope `rooms.list` is granted. A token limited to one room may never list rooms.
     pub fn may_list_rooms(&self) -> bool {
-        self.rooms == OpenRooms::All && (self.rights.admin || self.rights.rooms.list)
+        self.rooms == AccessibleRooms::All && (self.rights.admin || self.rights.rooms.list)
     }
 
     /// Scope `queues.send`.
@@ -215,9 +215,9 @@ impl Claims {
     pub fn may_open_any_document(&self) -> bool {
         self.rights.admin
             || match &self.rights.sync {
-                SyncRights::None => false,
-                SyncRights::All => true,
-                SyncRights::Paths(paths) => !paths.is_empty(),
+                PathRights::None => false,
+                PathRights::All => true,
+                PathRights::Paths(paths) => !paths.is_empty(),
             }
     }
 
@@ -234,12 +234,12 @@ enum Access {
     Edit,
 }
 
-impl SyncRights {
+impl PathRights {
     fn access(&self, path: &DocumentPath) -> Option<Access> {
         match self {
-            SyncRights::None => None,
-            SyncRights::All => Some(Access::Edit),
-            SyncRights::Paths(paths) => {
+            PathRights::None => None,
+            PathRights::All => Some(Access::Edit),
+            PathRights::Paths(paths) => {
                 let decides = paths.iter().find(|granted| granted.pattern.matches(path))?;
                 Some(if decides.read_only { Access::Read } else { Access::Edit })
             }
@@ -288,7 +288,7 @@ impl Queues {
 mod tests {
     use super::*;
 
-    fn claims(rooms: OpenRooms, rights: Rights) -> Claims {
+    fn claims(rooms: AccessibleRooms, rights: Rights) -> Claims {
         Claims {
             project: "acme".parse().expect("a project"),
             participant: "ada".parse().expect("a participant"),
@@ -304,15 +304,15 @@ mod tests {
     }
 
     fn syncing(paths: &[(&str, bool)]) -> Claims {
-        let granted = |(text, read_only): &(&str, bool)| SyncPath { pattern: (*text).into(), read_only: *read_only };
-        let sync = SyncRights::Paths(paths.iter().map(granted).collect());
-        claims(OpenRooms::All, Rights { sync, ..Default::default() })
+        let granted = |(text, read_only): &(&str, bool)| GrantedPath { pattern: (*text).into(), read_only: *read_only };
+        let sync = PathRights::Paths(paths.iter().map(granted).collect());
+        claims(AccessibleRooms::All, Rights { sync, ..Default::default() })
     }
 
     #[test]
     fn default_rights_deny_every_operation() {
         let queue = "jobs".parse().expect("a queue");
-        let nothing = claims(OpenRooms::All, Rights::default());
+        let nothing = claims(AccessibleRooms::All, Rights::default());
         assert!(!nothing.may_read_rooms() && !nothing.may_write_rooms() && !nothing.may_list_rooms());
         assert!(!nothing.may_send(&queue) && !nothing.may_receive(&queue) && !nothing.may_list_queues());
         assert!(!nothing.may_broadcast() && !nothing.may_list_participants());
@@ -323,19 +323,19 @@ mod tests {
     #[test]
     fn admin_has_all_rights_but_only_in_granted_rooms() {
         let (mine, other): (RoomName, RoomName) = ("mine".parse().expect("a room"), "other".parse().expect("a room"));
-        let admin = claims(OpenRooms::One(mine.clone()), Rights::admin());
+        let admin = claims(AccessibleRooms::One(mine.clone()), Rights::admin());
         assert!(admin.may_write_rooms() && admin.may_send(&"jobs".parse().expect("a queue")));
         assert!(admin.may_broadcast() && admin.may_list_participants());
         assert!(admin.may_send_messages() && admin.may_read_messages());
         assert!(admin.may_open(&path("notes/a")) && admin.may_edit(&path("notes/a")));
-        assert!(admin.open_room(&mine) && !admin.open_room(&other) && !admin.may_list_rooms());
+        assert!(admin.covers_room(&mine) && !admin.covers_room(&other) && !admin.may_list_rooms());
     }
 
     #[test]
     fn queue_grant_matches_only_the_exact_name() {
         let only = Queues::Only(BTreeSet::from(["jobs".parse().expect("a queue")]));
         let rights = Rights { queues: QueueRights { send: only, ..Default::default() }, ..Default::default() };
-        let claims = claims(OpenRooms::All, rights);
+        let claims = claims(AccessibleRooms::All, rights);
         assert!(claims.may_send(&"jobs".parse().expect("a queue")));
         assert!(!claims.may_send(&"jobs2".parse().expect("a queue")));
         assert!(!claims.may_receive(&"jobs".parse().expect("a queue")));
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn messaging_send_right_does_not_imply_other_messaging_rights() {
         let messaging = MessagingRights { send: true, ..Default::default() };
-        let sender = claims(OpenRooms::All, Rights { messaging, ..Default::default() });
+        let sender = claims(AccessibleRooms::All, Rights { messaging, ..Default::default() });
         assert!(sender.may_send_messages() && !sender.may_broadcast());
         assert!(!sender.may_read_messages() && !sender.may_list_participants());
     }
@@ -373,13 +373,13 @@ mod tests {
 
     #[test]
     fn sync_rights_can_grant_all_documents_or_none() {
-        let all = claims(OpenRooms::All, Rights { sync: SyncRights::All, ..Default::default() });
+        let all = claims(AccessibleRooms::All, Rights { sync: PathRights::All, ..Default::default() });
         assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_any_document());
         let none = syncing(&[]);
         assert!(!none.may_open(&path("a")) && !none.may_edit(&path("a")) && !none.may_open_any_document());
         assert!(syncing(&[("a", true)]).may_open_any_document());
-        assert!(claims(OpenRooms::All, Rights::admin()).may_open_any_document());
-        assert!(!claims(OpenRooms::All, Rights::default()).may_open_any_document());
+        assert!(claims(AccessibleRooms::All, Rights::admin()).may_open_any_document());
+        assert!(!claims(AccessibleRooms::All, Rights::default()).may_open_any_document());
     }
 
     #[test]

@@ -14,8 +14,8 @@ pub mod signed_claims;
 pub mod token;
 
 pub use claims::{
-    Claims, MessagingRights, OpenRooms, PathPattern, QueueRights, Queues, Rights, Role, RoomRights, SyncPath,
-    SyncRights,
+    AccessibleRooms, Claims, GrantedPath, MessagingRights, PathPattern, PathRights, QueueRights, Queues, Rights, Role,
+    RoomRights,
 };
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use signed_claims::{CLAIMS_HEADER, ClaimsError, claims_header_value, sign_claims, verify_claims};

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use conclave_types::QueueName;
 use serde::{Deserialize, Serialize};
 
-use crate::claims::{MessagingRights, QueueRights, Queues, Rights, RoomRights, SyncPath, SyncRights};
+use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiScope {
@@ -89,8 +89,8 @@ impl ApiScope {
         let queues = match &self.queues {
             None => QueueRights::default(),
             Some(section) => QueueRights {
-                send: queues_of(section.send.as_deref())?,
-                receive: queues_of(section.receive.as_deref())?,
+                send: queues_from_names(section.send.as_deref())?,
+                receive: queues_from_names(section.receive.as_deref())?,
                 list: section.list,
             },
         };
@@ -105,7 +105,7 @@ impl ApiScope {
             rooms: rooms.unwrap_or_default(),
             queues,
             messaging: messaging.unwrap_or_default(),
-            sync: self.sync.as_ref().map(paths_of).unwrap_or_default(),
+            sync: self.sync.as_ref().map(sync_rights_from_section).unwrap_or_default(),
         })
     }
 
@@ -115,8 +115,8 @@ impl ApiScope {
         ApiScope {
             rooms: Some(RoomsSection { read, write, list }),
             queues: (rights.queues != QueueRights::default()).then(|| QueuesSection {
-                send: names_of(&rights.queues.send),
-                receive: names_of(&rights.queues.receive),
+                send: queues_to_names(&rights.queues.send),
+                receive: queues_to_names(&rights.queues.receive),
                 list: rights.queues.list,
             }),
             messaging: (rights.messaging != MessagingRights::default()).then_some(MessagingSection {
@@ -125,13 +125,13 @@ impl ApiScope {
                 send,
                 read: receive,
             }),
-            sync: section_of(&rights.sync),
+            sync: sync_rights_to_section(&rights.sync),
             admin: rights.admin.then_some(AdminSection {}),
         }
     }
 }
 
-fn queues_of(names: Option<&[String]>) -> Option<Queues> {
+fn queues_from_names(names: Option<&[String]>) -> Option<Queues> {
     match names {
         None => Some(Queues::All),
         Some([]) => Some(Queues::None),
@@ -142,7 +142,7 @@ fn queues_of(names: Option<&[String]>) -> Option<Queues> {
     }
 }
 
-fn names_of(queues: &Queues) -> Option<Vec<String>> {
+fn queues_to_names(queues: &Queues) -> Option<Vec<String>> {
     match queues {
         Queues::All => None,
         Queues::None => Some(Vec::new()),
@@ -150,20 +150,20 @@ fn names_of(queues: &Queues) -> Option<Vec<String>> {
     }
 }
 
-fn paths_of(section: &SyncSection) -> SyncRights {
-    let granted = |grant: &PathGrant| SyncPath { pattern: grant.path.as_str().into(), read_only: grant.read_only };
+fn sync_rights_from_section(section: &SyncSection) -> PathRights {
+    let granted = |grant: &PathGrant| GrantedPath { pattern: grant.path.as_str().into(), read_only: grant.read_only };
     match &section.paths {
-        None => SyncRights::All,
-        Some(paths) => SyncRights::Paths(paths.iter().map(granted).collect()),
+        None => PathRights::All,
+        Some(paths) => PathRights::Paths(paths.iter().map(granted).collect()),
     }
 }
 
-fn section_of(sync: &SyncRights) -> Option<SyncSection> {
-    let grant = |granted: &SyncPath| PathGrant { path: granted.pattern.to_string(), read_only: granted.read_only };
+fn sync_rights_to_section(sync: &PathRights) -> Option<SyncSection> {
+    let grant = |granted: &GrantedPath| PathGrant { path: granted.pattern.to_string(), read_only: granted.read_only };
     match sync {
-        SyncRights::None => None,
-        SyncRights::All => Some(SyncSection { paths: None }),
-        SyncRights::Paths(paths) => Some(SyncSection { paths: Some(paths.iter().map(grant).collect()) }),
+        PathRights::None => None,
+        PathRights::All => Some(SyncSection { paths: None }),
+        PathRights::Paths(paths) => Some(SyncSection { paths: Some(paths.iter().map(grant).collect()) }),
     }
 }
 
@@ -186,9 +186,9 @@ mod tests {
         assert_eq!(queues.queues, QueueRights { send: Queues::All, receive: Queues::All, list: true });
         let messaging = rights(r#"{"messaging": {}}"#);
         assert_eq!(messaging.messaging, MessagingRights { broadcast: true, list: true, send: true, read: true });
-        assert_eq!(messaging.sync, SyncRights::None);
+        assert_eq!(messaging.sync, PathRights::None);
         for all in [r#"{"sync": {}}"#, r#"{"sync": {"paths": null}}"#] {
-            assert_eq!(rights(all), Rights { sync: SyncRights::All, ..Default::default() });
+            assert_eq!(rights(all), Rights { sync: PathRights::All, ..Default::default() });
         }
         assert!(rights(r#"{"admin": {"config": true}}"#).admin);
     }
@@ -209,15 +209,15 @@ mod tests {
                 "sync": {"paths": [{"path": "a", "read_only": true}, {"path": "b/*"}]}}"#,
         );
         assert_eq!(rights.messaging, MessagingRights { broadcast: false, list: true, send: true, read: false });
-        let granted = |path: &str, read_only| SyncPath { pattern: path.into(), read_only };
-        assert_eq!(rights.sync, SyncRights::Paths(vec![granted("a", true), granted("b/*", false)]));
+        let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
+        assert_eq!(rights.sync, PathRights::Paths(vec![granted("a", true), granted("b/*", false)]));
         assert_eq!(ApiScope::of(&rights).rights(), Some(rights));
     }
 
     #[test]
     fn all_sync_rights_round_trip_through_json() {
-        let some = vec![SyncPath { pattern: "a*".into(), read_only: true }];
-        for sync in [SyncRights::None, SyncRights::All, SyncRights::Paths(vec![]), SyncRights::Paths(some)] {
+        let some = vec![GrantedPath { pattern: "a*".into(), read_only: true }];
+        for sync in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
             let rights = Rights { sync, ..Default::default() };
             let json = serde_json::to_string(&ApiScope::of(&rights)).expect("plain JSON");
             assert_eq!(self::rights(&json), rights, "{json}");

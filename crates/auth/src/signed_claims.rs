@@ -12,7 +12,7 @@ use conclave_types::{QueueName, Timestamp};
 use prost::Message;
 
 use crate::claims::{
-    Claims, MessagingRights, OpenRooms, QueueRights, Queues, Rights, Role, RoomRights, SyncPath, SyncRights,
+    AccessibleRooms, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role, RoomRights,
 };
 use crate::seal;
 
@@ -71,8 +71,8 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
         room: match &claims.rooms {
-            OpenRooms::All => String::new(),
-            OpenRooms::One(room) => room.to_string(),
+            AccessibleRooms::All => String::new(),
+            AccessibleRooms::One(room) => room.to_string(),
         },
         rights: Some(wire::Rights {
             admin: *admin,
@@ -104,12 +104,13 @@ fn queues_to_wire(queues: &Queues) -> Option<wire::QueueRights> {
     }
 }
 
-fn sync_to_wire(sync: &SyncRights) -> Option<wire::SyncRights> {
-    let path = |granted: &SyncPath| wire::SyncPath { path: granted.pattern.to_string(), read_only: granted.read_only };
+fn sync_to_wire(sync: &PathRights) -> Option<wire::PathRights> {
+    let path =
+        |granted: &GrantedPath| wire::GrantedPath { path: granted.pattern.to_string(), read_only: granted.read_only };
     match sync {
-        SyncRights::None => None,
-        SyncRights::All => Some(wire::SyncRights { all: true, paths: Vec::new() }),
-        SyncRights::Paths(paths) => Some(wire::SyncRights { all: false, paths: paths.iter().map(path).collect() }),
+        PathRights::None => None,
+        PathRights::All => Some(wire::PathRights { all: true, paths: Vec::new() }),
+        PathRights::Paths(paths) => Some(wire::PathRights { all: false, paths: paths.iter().map(path).collect() }),
     }
 }
 
@@ -123,8 +124,8 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             role => role.parse().ok()?,
         },
         rooms: match message.room.as_str() {
-            "" => OpenRooms::All,
-            room => OpenRooms::One(room.parse().ok()?),
+            "" => AccessibleRooms::All,
+            room => AccessibleRooms::One(room.parse().ok()?),
         },
         rights: Rights {
             admin: rights.admin,
@@ -157,12 +158,12 @@ fn queues_from_wire(rights: Option<wire::QueueRights>) -> Option<Queues> {
     }
 }
 
-fn sync_from_wire(sync: Option<wire::SyncRights>) -> SyncRights {
-    let path = |path: wire::SyncPath| SyncPath { pattern: path.path.as_str().into(), read_only: path.read_only };
+fn sync_from_wire(sync: Option<wire::PathRights>) -> PathRights {
+    let path = |path: wire::GrantedPath| GrantedPath { pattern: path.path.as_str().into(), read_only: path.read_only };
     match sync {
-        None => SyncRights::None,
-        Some(sync) if sync.all => SyncRights::All,
-        Some(sync) => SyncRights::Paths(sync.paths.into_iter().map(path).collect()),
+        None => PathRights::None,
+        Some(sync) if sync.all => PathRights::All,
+        Some(sync) => PathRights::Paths(sync.paths.into_iter().map(path).collect()),
     }
 }
 
@@ -181,13 +182,13 @@ mod tests {
             project: "acme".parse().expect("a project"),
             participant: "ada".parse().expect("a participant"),
             role: Role::Agent,
-            rooms: OpenRooms::One("lab".parse().expect("a room")),
+            rooms: AccessibleRooms::One("lab".parse().expect("a room")),
             rights: Rights {
                 admin: false,
                 rooms: RoomRights { read: true, write: false, list: true },
                 queues: QueueRights { send: only, receive: Queues::All, list: false },
                 messaging: MessagingRights { broadcast: false, list: true, send: false, read: true },
-                sync: SyncRights::Paths(vec![SyncPath { pattern: "notes/*".into(), read_only: true }]),
+                sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
             },
             expires: NOW.plus_ms(3_600_000),
         }
@@ -197,11 +198,11 @@ mod tests {
     fn claims_round_trip_through_sign_and_verify() {
         for claims in [
             claims(),
-            Claims { rooms: OpenRooms::All, ..claims() },
+            Claims { rooms: AccessibleRooms::All, ..claims() },
             Claims { rights: Rights::admin(), ..claims() },
             Claims { rights: Rights::default(), ..claims() },
-            Claims { rights: Rights { sync: SyncRights::All, ..Rights::default() }, ..claims() },
-            Claims { rights: Rights { sync: SyncRights::Paths(vec![]), ..Rights::default() }, ..claims() },
+            Claims { rights: Rights { sync: PathRights::All, ..Rights::default() }, ..claims() },
+            Claims { rights: Rights { sync: PathRights::Paths(vec![]), ..Rights::default() }, ..claims() },
             Claims { role: Role::User, ..claims() },
             Claims {
                 rights: Rights {

@@ -16,7 +16,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::claims::{Claims, OpenRooms, Rights, Role};
+use crate::claims::{AccessibleRooms, Claims, Rights, Role};
 use crate::scope::ApiScope;
 
 /// Maximum token size. The token is sent with every call, so it must fit in a header.
@@ -57,7 +57,7 @@ pub trait KeyLookup {
 pub struct TokenSpec {
     pub participant: ParticipantName,
     pub role: Role,
-    pub rooms: OpenRooms,
+    pub rooms: AccessibleRooms,
     pub rights: Rights,
     /// Rounded up to a whole second.
     pub lifetime: Duration,
@@ -89,7 +89,7 @@ impl From<TokenError> for ApiError {
 /// Makes a token. `now` is the wall clock.
 pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
     let mut grants = Vec::new();
-    if let OpenRooms::One(room) = &spec.rooms {
+    if let AccessibleRooms::One(room) = &spec.rooms {
         grants.push(Grant { name: "room".into(), scope: Value::String(room.to_string()) });
     }
     if spec.role != Role::default() {
@@ -149,7 +149,7 @@ fn key_id(token: &str) -> Result<String, TokenError> {
     if header.alg != Algorithm::HS256 {
         return Err(TokenError::Invalid);
     }
-    let claimed = jsonwebtoken::dangerous::insecure_decode_claims::<NamedKey>(token);
+    let claimed = jsonwebtoken::dangerous::insecure_decode_claims::<KeyIdClaim>(token);
     match (header.kid, claimed.map_err(|_| TokenError::Invalid)?.kid) {
         (Some(header), Some(claimed)) if header != claimed => Err(TokenError::Invalid),
         (Some(kid), _) | (None, Some(kid)) => Ok(kid),
@@ -158,7 +158,7 @@ fn key_id(token: &str) -> Result<String, TokenError> {
 }
 
 #[derive(Deserialize)]
-struct NamedKey {
+struct KeyIdClaim {
     #[serde(default)]
     kid: Option<String>,
 }
@@ -218,7 +218,7 @@ impl TokenClaims {
             project,
             participant: self.name.parse().map_err(|_| TokenError::Invalid)?,
             role: role(self.only("role")?)?,
-            rooms: open_rooms(self.only("room")?)?,
+            rooms: accessible_rooms_from_grant(self.only("room")?)?,
             rights: rights(self.only("api")?)?,
             expires,
         })
@@ -234,10 +234,10 @@ impl TokenClaims {
     }
 }
 
-fn open_rooms(grant: Option<&Grant>) -> Result<OpenRooms, TokenError> {
-    let Some(grant) = grant else { return Ok(OpenRooms::All) };
+fn accessible_rooms_from_grant(grant: Option<&Grant>) -> Result<AccessibleRooms, TokenError> {
+    let Some(grant) = grant else { return Ok(AccessibleRooms::All) };
     let room = grant.scope.as_str().and_then(|room| room.parse().ok());
-    room.map(OpenRooms::One).ok_or(TokenError::Invalid)
+    room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
 }
 
 fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {

@@ -24,7 +24,7 @@ use conclave_types::ProjectId;
 
 use crate::flags::{GatewayFlags, HostFlags};
 pub use address::Address;
-pub use dev::{DevConfig, DevData, load_dev};
+pub use dev::{DevConfig, DevDataLocation, load_dev};
 pub use error::{ConfigError, Source};
 use layers::Layers;
 pub use sample::sample;
@@ -144,15 +144,16 @@ pub fn process_environment() -> Vec<(String, String)> {
 pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<HostConfig, ConfigError> {
     let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
     let (listen, insecure) = listener(&layers, &options::HOST_LISTEN, &options::HOST_INSECURE)?;
-    let advertise = layers.optional(&options::HOST_ADVERTISE, parse::fixed_address)?;
+    let advertise = layers.optional(&options::HOST_ADVERTISE, parse::connectable_address)?;
     let bootstrap = bootstrap(&layers)?;
     check_reachable(&listen, advertise.as_ref(), &bootstrap)?;
     Ok(HostConfig {
         data: layers.required(&options::HOST_DATA, parse::folder)?,
         zone: layers.optional(&options::HOST_ZONE, parse::zone)?.unwrap_or_default(),
         log_bounds: LogBounds {
-            compact_after_entries: layers.required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::compact_after)?,
-            keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::keep_log)?,
+            compact_after_entries: layers
+                .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::compaction_threshold)?,
+            keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::kept_entry_count)?,
         },
         log: layers.required(&options::HOST_LOG, parse::log_filter)?,
         log_format: layers.required(&options::HOST_LOG_FORMAT, parse::log_format)?,

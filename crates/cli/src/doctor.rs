@@ -70,7 +70,7 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
         .push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_host(&config.listen, token)).await));
     let (found, known) = folder::look(config);
     findings.push(found);
-    findings.extend(on_disk(&config.data).await);
+    findings.extend(check_data_disk(&config.data).await);
     let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
         Bootstrap::Found { hosts } => (addresses(hosts, own), Need::NoHosts),
@@ -102,10 +102,11 @@ fn loaded() -> Finding {
     Finding::ok("configuration", "is complete and valid")
 }
 
-async fn on_disk(data: &Path) -> Vec<Finding> {
+async fn check_data_disk(data: &Path) -> Vec<Finding> {
     let folder = disk::existing(data).to_owned();
     // Use a blocking thread, because measuring the disk waits for several dozen syncs.
-    let readings = tokio::task::spawn_blocking(move || (disk::space(&folder), disk::median_sync(&folder))).await;
+    let readings =
+        tokio::task::spawn_blocking(move || (disk::space(&folder), disk::measure_median_sync_time(&folder))).await;
     match readings {
         Ok((space, sync)) => vec![disk::check_space(&space), disk::check_sync(&sync)],
         Err(error) => vec![Finding::problem("disk", format!("cannot be looked at: {error}"), "report this as a bug")],
@@ -113,7 +114,7 @@ async fn on_disk(data: &Path) -> Vec<Finding> {
 }
 
 async fn peers(addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Finding> {
-    let greeted = peers::greet_all(addresses, token).await;
+    let greeted = peers::probe_hosts(addresses, token).await;
     let mut findings = peers::evaluate(&greeted, need);
     findings.extend(peers::check_clocks(&greeted));
     findings

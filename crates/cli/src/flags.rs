@@ -22,7 +22,7 @@ use crate::config::options::{self, Spec};
 use crate::doctor::DoctorArgs;
 pub use client::{ClientFlags, Labels, Output, Payload, Retention, RoomCommand, RoomsCommand, WatchTopic};
 pub use duration::written as written_duration;
-pub use events::{EndArgs, FollowArgs};
+pub use events::{FollowArgs, StopConditionArgs};
 pub use messaging::{MessageArgs, MessagingCommand};
 pub use operator::{CreateToken, LeaderArgs, OperatorFlags, StatusArgs, TokenCommand};
 pub use participants::{AttachArgs, ParticipantsCommand};
@@ -30,7 +30,7 @@ pub use queue::{
     DeliveriesArgs, MoveArgs, NackArgs, Overflow, PeekArgs, PeekedState, QueueArgs, QueueCommand, QueueState,
     ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
-pub use sync::{DocumentArgs, RestoreTo, SyncCommand};
+pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 
 /// A self-hosted cluster of rooms.
 #[derive(Debug, Parser)]

@@ -137,7 +137,7 @@ impl<R: StreamRequest> EventStream<R> {
         if heard {
             attempts.restart();
         }
-        if attempts.are_over() {
+        if attempts.is_past_time_limit() {
             self.state = State::Ended;
             return Some(error);
         }

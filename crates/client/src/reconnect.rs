@@ -29,7 +29,7 @@ impl Attempts {
         *self = Attempts::new(self.limit);
     }
 
-    pub fn are_over(&self) -> bool {
+    pub fn is_past_time_limit(&self) -> bool {
         Instant::now() >= self.give_up_at
     }
 

@@ -6,7 +6,7 @@ mod script;
 use std::time::Duration;
 
 use conclave_client::{Client, Session, Subscription, UpdateKind};
-use conclave_proto::status::{ApiError, frame_status};
+use conclave_proto::status::{ApiError, to_session_frame_status};
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, ClientFrame, ErrorReason, Subscribe};
@@ -67,7 +67,7 @@ fn post() -> v1::PostMessageRequest {
 }
 
 fn status(reason: ErrorReason) -> Body {
-    Body::Status(frame_status(&ApiError::new(reason, "as the test wants it").into()))
+    Body::Status(to_session_frame_status(&ApiError::new(reason, "as the test wants it").into()))
 }
 
 #[tokio::test]

@@ -91,7 +91,7 @@ async fn superseded_session_is_not_resumed() {
     cluster.mute_after(0);
     let reply = session.send_items(send(body(0)));
     cluster.until(|seen| seen.applied == 1).await;
-    cluster.attach_elsewhere();
+    cluster.supersede_all_session_streams();
     host.kill().await;
     host.restart(&cluster);
     // The host applied the send but never replied, so the client must report OUTCOME_UNKNOWN.

@@ -171,7 +171,7 @@ fn register_node(
 fn activate_shard(table: &mut ClusterTable, shard: ShardId) -> Result<(), MetaRefusal> {
     let row = table.shards.get_mut(usize::from(shard.0)).ok_or(MetaRefusal::UnknownShard(shard))?;
     row.state = ShardState::Active;
-    new_store::renew_shard(row, &table.nodes, &mut table.next_replica);
+    new_store::replace_lost_shard_replicas(row, &table.nodes, &mut table.next_replica);
     Ok(())
 }
 

@@ -156,7 +156,7 @@ impl MetaClient {
         let answer = self.dial(address).await?.probe(self.request(request, Some(CONNECT_TIMEOUT))).await;
         let answer = answer.map_err(|status| failure(address, &status))?.into_inner();
         let node = node_uuid("node_uuid", &answer.node_uuid).map_err(|error| unreachable(error.to_string()))?;
-        if !self.token.is_proof(&answer.proof, Purpose::Probe, &[&nonce, &node.0, &answer.initial_hosts_hash]) {
+        if !self.token.is_valid_proof(&answer.proof, Purpose::Probe, &[&nonce, &node.0, &answer.initial_hosts_hash]) {
             return Err(MetaClientError::Token { address: address.into() });
         }
         let cluster = match answer.cluster_uuid.as_ref() {
@@ -220,7 +220,7 @@ impl MetaClient {
         let channel = tokio::time::timeout(CONNECT_TIMEOUT, self.network.connect(&endpoint)).await;
         channel
             .map_err(|_| unreachable(format!("no answer in {CONNECT_TIMEOUT:?}")))?
-            .map_err(|error| unreachable(with_source(&error)))
+            .map_err(|error| unreachable(format_with_causes(&error)))
     }
 }
 
@@ -242,9 +242,9 @@ pub(crate) fn failure(address: &str, status: &Status) -> MetaClientError {
     }
 }
 
-fn with_source(error: &dyn std::error::Error) -> String {
+fn format_with_causes(error: &dyn std::error::Error) -> String {
     match error.source() {
-        Some(source) => format!("{error}: {}", with_source(source)),
+        Some(source) => format!("{error}: {}", format_with_causes(source)),
         None => error.to_string(),
     }
 }

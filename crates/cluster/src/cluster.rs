@@ -152,7 +152,7 @@ impl Cluster {
             _cancel_on_drop: cancelled.drop_guard(),
         };
         cluster.spawn_meta_replica(folder.store(), own_table, raft, engine);
-        cluster.spawn_work(options, folder, failed);
+        cluster.spawn_founding_and_registration(options, folder, failed);
         Ok(cluster)
     }
 
@@ -223,11 +223,11 @@ impl Cluster {
                 },
             };
             let Some(group) = endpoint.group.get().cloned() else { return };
-            let members = meta_replica::keep_members(group.clone(), endpoint.table.clone());
-            let level = feature_level::keep_raised(&endpoint, &client, group);
+            let members = meta_replica::keep_membership_in_sync(group.clone(), endpoint.table.clone());
+            let level = feature_level::keep_raising_feature_level(&endpoint, &client, group);
             let tables = async {
                 if let Some(follower) = follower {
-                    meta_replica::offer_tables(own_table, follower).await;
+                    meta_replica::forward_tables_to_client(own_table, follower).await;
                 }
             };
             tokio::join!(members, level, tables);
@@ -237,7 +237,7 @@ impl Cluster {
         });
     }
 
-    fn spawn_work(
+    fn spawn_founding_and_registration(
         &self,
         options: ClusterOptions,
         folder: DataFolder,
@@ -267,7 +267,8 @@ impl Cluster {
                 if let Some(founder) = founder {
                     founder.run().await?;
                 }
-                tokio::try_join!(member.check_neighbours(&folder), member.keep_registered(&folder)).map(drop)
+                tokio::try_join!(member.check_folder_matches_cluster(&folder), member.keep_registered(&folder))
+                    .map(drop)
             };
             if let Some(Err(error)) = cancelled.run_until_cancelled(work).await {
                 tracing::error!(%error, "this host cannot take part in the cluster");
@@ -333,9 +334,9 @@ impl Member {
     }
 
     /// Checks that the data folder belongs to the same cluster as the seed hosts, if the folder records a cluster.
-    async fn check_neighbours(&self, folder: &DataFolder) -> Result<(), ClusterError> {
+    async fn check_folder_matches_cluster(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let Some(found) = folder.cluster() else { return Ok(()) };
-        match neighbours::other_cluster(&self.client, &self.seeds, self.endpoint.node, found).await {
+        match neighbours::detect_other_cluster(&self.client, &self.seeds, self.endpoint.node, found).await {
             Some(expected) => Err(FolderError::Cluster { path: folder.path().into(), found, expected }.into()),
             None => Ok(()),
         }

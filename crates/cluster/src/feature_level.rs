@@ -20,7 +20,7 @@ use crate::table::{ClusterTable, Node, NodeState};
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tries to raise the feature level whenever this host leads the metadata group and a higher level exists.
-pub(crate) async fn keep_raised(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
+pub(crate) async fn keep_raising_feature_level(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
     let (mut leadership, mut tables) = (group.leadership(), endpoint.table.clone());
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
@@ -41,7 +41,7 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
     let others = table.nodes.values().filter(|node| node.node != endpoint.node && node.state != NodeState::Gone);
     let answers =
         join_all(others.map(async |node| (node, client.probe(&node.address, endpoint.node).await.ok()))).await;
-    let level = understood_by_all(&answers);
+    let level = level_supported_by_all(&answers);
     if level <= table.feature_level {
         return;
     }
@@ -54,7 +54,7 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
 }
 
 /// Returns the highest level that all hosts support. A host that did not answer counts as the oldest version.
-fn understood_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
+fn level_supported_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
     let understood = answers.iter().map(|(node, answer)| {
         // Ignore an answer from a different node, which may have taken over this node's address.
         let answer = answer.as_ref().filter(|answer| answer.node == node.node);
@@ -121,13 +121,13 @@ mod tests {
         let table = sample();
         let nodes: Vec<&Node> = table.nodes.values().take(2).collect();
         let [one, two] = nodes[..] else { panic!("two nodes") };
-        let level = |of_one, of_two| understood_by_all(&[(one, of_one), (two, of_two)]);
+        let level = |of_one, of_two| level_supported_by_all(&[(one, of_one), (two, of_two)]);
         let latest = FeatureLevel::LATEST.0;
         assert_eq!(level(answer(one.node, latest), answer(two.node, latest)), FeatureLevel::LATEST);
         assert_eq!(level(answer(one.node, latest), answer(two.node, 1)), FeatureLevel::FIRST);
         assert_eq!(level(answer(one.node, latest + 3), answer(two.node, latest + 1)), FeatureLevel::LATEST);
         assert_eq!(level(answer(one.node, latest), None), FeatureLevel::FIRST, "it may be old");
         assert_eq!(level(answer(one.node, latest), answer(one.node, latest)), FeatureLevel::FIRST, "another answered");
-        assert_eq!(understood_by_all(&[]), FeatureLevel::LATEST, "a cluster of one");
+        assert_eq!(level_supported_by_all(&[]), FeatureLevel::LATEST, "a cluster of one");
     }
 }

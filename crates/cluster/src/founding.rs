@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use crate::TableWatch;
 use crate::client::{MetaClient, MetaClientError, ProbeAnswer};
 use crate::command::{Bootstrap, MetaCommand};
-use crate::identity::meta_hosts;
+use crate::identity::metadata_host_count;
 use crate::identity::store::FIRST_STORE;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{Node, NodeState, Replica, Secret, TableError, TokenKey};
@@ -133,7 +133,7 @@ impl Founder {
         let mut leadership = self.group.leadership();
         // Generate the cluster id and secret once, outside the loop. A proposal with an unknown outcome may have
         // committed, so its retry must carry the same values.
-        let (cluster, secret) = (new_cluster()?, random_secret()?);
+        let (cluster, secret) = (random_cluster_uuid()?, random_secret()?);
         let token_key = match &self.options.token_key {
             Some(key) => key.clone(),
             None => TokenKey { kid: "first".parse()?, project: self.options.project.clone(), secret: random_secret()? },
@@ -147,7 +147,7 @@ impl Founder {
                 Leadership::Stopped => return Ok(()),
                 Leadership::Leader { .. } => {
                     if let Some(answers) = self.probe_all().await? {
-                        self.propose(self.first_entry(&answers, cluster, &secret, &token_key)?).await?;
+                        self.propose(self.bootstrap_command(&answers, cluster, &secret, &token_key)?).await?;
                     }
                 }
                 Leadership::Follower { .. } => {}
@@ -217,7 +217,7 @@ impl Founder {
         meta_replicas(answers).into_iter().zip(answers).map(member).collect()
     }
 
-    fn first_entry(
+    fn bootstrap_command(
         &self,
         answers: &[ProbeAnswer],
         cluster: ClusterUuid,
@@ -253,10 +253,10 @@ impl Founder {
 fn meta_replicas(answers: &[ProbeAnswer]) -> Vec<Replica> {
     let replica =
         |(id, answer): (u64, &ProbeAnswer)| Replica { replica: ReplicaId(id), node: answer.node, store: FIRST_STORE };
-    (1..).zip(answers).take(meta_hosts(answers.len())).map(replica).collect()
+    (1..).zip(answers).take(metadata_host_count(answers.len())).map(replica).collect()
 }
 
-fn new_cluster() -> Result<ClusterUuid, FoundingError> {
+fn random_cluster_uuid() -> Result<ClusterUuid, FoundingError> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| FoundingError::Random(error.to_string()))?;
     Ok(ClusterUuid(bytes))

@@ -63,7 +63,7 @@ impl Origin {
     /// five if there are five or more.
     pub fn meta_replica(&self) -> Option<ReplicaId> {
         match self {
-            Origin::Founder { hosts, position } if *position < meta_hosts(hosts.len()) => {
+            Origin::Founder { hosts, position } if *position < metadata_host_count(hosts.len()) => {
                 Some(ReplicaId(*position as u64 + 1))
             }
             Origin::Founder { .. } | Origin::Joined => None,
@@ -72,7 +72,7 @@ impl Origin {
 }
 
 /// Returns the number of initial hosts that hold a metadata replica.
-pub(crate) fn meta_hosts(hosts: usize) -> usize {
+pub(crate) fn metadata_host_count(hosts: usize) -> usize {
     match hosts {
         0..=2 => hosts,
         3..=4 => 3,
@@ -245,7 +245,7 @@ impl Identity {
 }
 
 fn check(path: &Path, record: &FolderRecord, token: &ClusterToken, origin: &Origin) -> Result<(), FolderError> {
-    if !token.is_proof(&record.token_proof, Purpose::Folder, &[]) {
+    if !token.is_valid_proof(&record.token_proof, Purpose::Folder, &[]) {
         return Err(FolderError::Token { path: path.into() });
     }
     if record.origin != *origin {

@@ -39,7 +39,7 @@ impl LeaderHints {
     }
 
     /// Returns the highest feature level that a host supports, or the lowest level if the host has not reported one.
-    pub fn understood_by(&self, address: &str) -> FeatureLevel {
+    pub fn level_supported_by(&self, address: &str) -> FeatureLevel {
         self.levels.get(address).copied().unwrap_or(FeatureLevel::FIRST)
     }
 

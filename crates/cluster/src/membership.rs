@@ -83,13 +83,13 @@ pub fn next_step(status: &GroupStatus, listed: &Members) -> Step {
     if !status.changing && status.voters.keys().eq(listed.keys()) {
         return Step::Done;
     }
-    match status.learners.keys().all(|learner| has_log(status, *learner)) {
+    match status.learners.keys().all(|learner| is_learner_caught_up(status, *learner)) {
         true => Step::Vote(listed.keys().copied().collect()),
         false => Step::Wait,
     }
 }
 
-fn has_log(status: &GroupStatus, replica: ReplicaId) -> bool {
+fn is_learner_caught_up(status: &GroupStatus, replica: ReplicaId) -> bool {
     let matched = status.matched.get(&replica).copied().flatten();
     matched.is_some_and(|matched| matched + CAUGHT_UP_WITHIN >= status.last.unwrap_or_default())
 }
@@ -105,11 +105,11 @@ pub async fn reconcile(group: &Group, table: &TableWatch, patience: Duration) ->
     tokio::select! {
         biased;
         () = no_longer_leads => Reconciled::NotLeading,
-        done = timeout(patience, take_steps(group, table)) => done.unwrap_or(Reconciled::NotYet),
+        done = timeout(patience, apply_membership_steps(group, table)) => done.unwrap_or(Reconciled::NotYet),
     }
 }
 
-async fn take_steps(group: &Group, table: &TableWatch) -> Reconciled {
+async fn apply_membership_steps(group: &Group, table: &TableWatch) -> Reconciled {
     let mut changes = 0;
     loop {
         let listed = table.borrow().as_deref().map(|table| listed(table, group.id())).unwrap_or_default();

@@ -59,7 +59,7 @@ pub(crate) async fn open(
 }
 
 /// Forwards each table from this host's own replica to the host's `TableClient`.
-pub(crate) async fn offer_tables(mut own: TableWatch, follower: Arc<TableClient>) {
+pub(crate) async fn forward_tables_to_client(mut own: TableWatch, follower: Arc<TableClient>) {
     loop {
         let table = own.borrow_and_update().clone();
         if let Some(table) = table {
@@ -101,7 +101,7 @@ async fn wait_for_assigned_replica(endpoint: &MetaEndpoint, store: u32) -> Repli
 }
 
 /// Keeps the metadata group's membership in sync with the table whenever this host is its leader.
-pub(crate) async fn keep_members(group: Group, mut table: TableWatch) {
+pub(crate) async fn keep_membership_in_sync(group: Group, mut table: TableWatch) {
     let mut leadership = group.leadership();
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });

@@ -24,7 +24,7 @@ const MIN_OTHERS: usize = 2;
 
 /// Asks the other hosts for their cluster id until the result is clear. Returns `None` once any host reports `ours`.
 /// Returns another id once all hosts report that id.
-pub(crate) async fn other_cluster(
+pub(crate) async fn detect_other_cluster(
     client: &MetaClient,
     others: &[String],
     asking: NodeUuid,

@@ -17,7 +17,7 @@ pub fn metadata_value(token: &ClusterToken) -> MetadataValue<Ascii> {
 pub fn check(token: &ClusterToken, metadata: &MetadataMap) -> Result<(), Status> {
     let proof = metadata.get(METADATA_KEY).and_then(|value| value.to_str().ok()).and_then(from_hex);
     match proof {
-        Some(proof) if token.is_proof(&proof, Purpose::Meta, &[]) => Ok(()),
+        Some(proof) if token.is_valid_proof(&proof, Purpose::Meta, &[]) => Ok(()),
         Some(_) => Err(Status::unauthenticated("cluster tokens differ")),
         None => Err(Status::unauthenticated("the proof of the cluster token is missing or malformed")),
     }

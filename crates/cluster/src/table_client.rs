@@ -166,7 +166,7 @@ impl Follower {
             }
             Ok(())
         };
-        log_end(address, ended.await);
+        log_stream_end(address, ended.await);
         heard
     }
 
@@ -249,7 +249,7 @@ impl Follower {
             }
             Ok(())
         };
-        log_end(address, ended.await);
+        log_stream_end(address, ended.await);
         heard
     }
 }
@@ -265,7 +265,7 @@ enum Received {
     Nothing,
 }
 
-fn log_end(address: &str, ended: Result<(), MetaClientError>) {
+fn log_stream_end(address: &str, ended: Result<(), MetaClientError>) {
     match ended {
         // Retrying does not fix these errors: an operator must act.
         Err(error @ (MetaClientError::Token { .. } | MetaClientError::Refused { .. })) => {

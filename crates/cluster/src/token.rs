@@ -52,7 +52,7 @@ impl ClusterToken {
     }
 
     /// Verifies a proof in constant time.
-    pub(crate) fn is_proof(&self, proof: &[u8], purpose: Purpose, parts: &[&[u8]]) -> bool {
+    pub(crate) fn is_valid_proof(&self, proof: &[u8], purpose: Purpose, parts: &[&[u8]]) -> bool {
         self.mac(purpose, parts).verify_slice(proof).is_ok()
     }
 
@@ -125,12 +125,12 @@ mod tests {
     fn proof_is_valid_only_for_the_same_token_purpose_and_data() {
         let token: ClusterToken = "sixteen bytes ok".parse().unwrap();
         let proof = token.proof(Purpose::Probe, &[b"ab", b"c"]);
-        assert!(token.is_proof(&proof, Purpose::Probe, &[b"ab", b"c"]));
-        assert!(!token.is_proof(&proof, Purpose::Probe, &[b"a", b"bc"]));
-        assert!(!token.is_proof(&proof, Purpose::Meta, &[b"ab", b"c"]));
-        assert!(!token.is_proof(&proof[..31], Purpose::Probe, &[b"ab", b"c"]));
+        assert!(token.is_valid_proof(&proof, Purpose::Probe, &[b"ab", b"c"]));
+        assert!(!token.is_valid_proof(&proof, Purpose::Probe, &[b"a", b"bc"]));
+        assert!(!token.is_valid_proof(&proof, Purpose::Meta, &[b"ab", b"c"]));
+        assert!(!token.is_valid_proof(&proof[..31], Purpose::Probe, &[b"ab", b"c"]));
         let other: ClusterToken = "another token 16".parse().unwrap();
-        assert!(!other.is_proof(&proof, Purpose::Probe, &[b"ab", b"c"]));
+        assert!(!other.is_valid_proof(&proof, Purpose::Probe, &[b"ab", b"c"]));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use conclave_cluster::{
     TableClient, TableRevision,
 };
 use conclave_types::{ReplicaId, ShardId};
-use host::{Host, HostSeed, SHARDS, founders, table_where, token};
+use host::{Host, SHARDS, TestHostSetup, founders, token, wait_for_table_matching};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -18,7 +18,7 @@ fn create_project(name: &str) -> MetaCommand {
     MetaCommand::CreateProject { project: name.parse().unwrap() }
 }
 
-async fn start_all(seeds: &[HostSeed]) -> Vec<Host> {
+async fn start_all(seeds: &[TestHostSetup]) -> Vec<Host> {
     let mut hosts = Vec::new();
     for seed in seeds {
         hosts.push(seed.start().await);
@@ -38,7 +38,7 @@ async fn three_hosts_with_one_list_and_token_become_one_cluster() {
     let hosts = start_all(&seeds).await;
     let mut tables = Vec::new();
     for host in &hosts {
-        tables.push(table_where(host.cluster.table(), |table| table.revision >= TableRevision(1)).await);
+        tables.push(wait_for_table_matching(host.cluster.table(), |table| table.revision >= TableRevision(1)).await);
     }
     let table = &tables[0];
     assert!(tables.iter().all(|other| other.cluster == table.cluster));
@@ -55,7 +55,7 @@ async fn three_hosts_with_one_list_and_token_become_one_cluster() {
         assert!(outcome.changed);
     }
     for host in &hosts {
-        table_where(host.cluster.table(), |table| table.projects.len() == 4).await;
+        wait_for_table_matching(host.cluster.table(), |table| table.projects.len() == 4).await;
     }
     stop_all(hosts).await;
 }
@@ -64,7 +64,7 @@ async fn three_hosts_with_one_list_and_token_become_one_cluster() {
 async fn single_host_founds_a_cluster() {
     let seeds = founders(1);
     let hosts = start_all(&seeds).await;
-    let table = table_where(hosts[0].cluster.table(), |_| true).await;
+    let table = wait_for_table_matching(hosts[0].cluster.table(), |_| true).await;
     assert_eq!((table.replication, table.meta_replicas.len()), (1, 1));
     stop_all(hosts).await;
 }
@@ -74,7 +74,7 @@ async fn restarted_host_keeps_its_node_id_and_catches_up() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {
-        table_where(host.cluster.table(), |_| true).await;
+        wait_for_table_matching(host.cluster.table(), |_| true).await;
     }
     let stopped = hosts.pop().unwrap();
     let node = stopped.cluster.node();
@@ -83,7 +83,7 @@ async fn restarted_host_keeps_its_node_id_and_catches_up() {
 
     let again = seeds[2].start().await;
     assert_eq!(again.cluster.node(), node);
-    let table = table_where(again.cluster.table(), |table| table.projects.len() == 2).await;
+    let table = wait_for_table_matching(again.cluster.table(), |table| table.projects.len() == 2).await;
     assert_eq!(table.nodes.len(), 3);
     hosts.push(again);
     stop_all(hosts).await;
@@ -114,7 +114,7 @@ async fn founder_with_an_emptied_folder_is_refused_as_an_unknown_node() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {
-        table_where(host.cluster.table(), |_| true).await;
+        wait_for_table_matching(host.cluster.table(), |_| true).await;
     }
     hosts.pop().unwrap().stop().await;
     let emptied = seeds[2].emptied();
@@ -132,11 +132,11 @@ async fn host_without_metadata_replica_serves_the_table_and_can_propose() {
     let hosts = start_all(&seeds).await;
     let fourth = &hosts[3];
     assert!(fourth.cluster.meta_leadership().is_none());
-    table_where(fourth.cluster.table(), |table| table.nodes.len() == 4).await;
+    wait_for_table_matching(fourth.cluster.table(), |table| table.nodes.len() == 4).await;
     fourth.cluster.propose(create_project("from-the-fourth")).await.unwrap();
 
     let outside = TableClient::start(vec![seeds[3].address.clone()], token());
-    table_where(outside.table(), |table| table.projects.len() == 2).await;
+    wait_for_table_matching(outside.table(), |table| table.projects.len() == 2).await;
     outside.shutdown().await;
     stop_all(hosts).await;
 }
@@ -148,13 +148,13 @@ async fn host_with_another_clusters_folder_cannot_change_the_table() {
     let seeds = founders(3);
     let first = start_all(&seeds).await;
     for host in &first {
-        table_where(host.cluster.table(), |_| true).await;
+        wait_for_table_matching(host.cluster.table(), |_| true).await;
     }
     stop_all(first).await;
-    let again: Vec<HostSeed> = seeds.iter().map(HostSeed::emptied).collect();
+    let again: Vec<TestHostSetup> = seeds.iter().map(TestHostSetup::emptied).collect();
     let mut hosts = start_all(&again).await;
     for host in &hosts {
-        table_where(host.cluster.table(), |_| true).await;
+        wait_for_table_matching(host.cluster.table(), |_| true).await;
     }
     hosts.pop().unwrap().stop().await;
 
@@ -162,7 +162,7 @@ async fn host_with_another_clusters_folder_cannot_change_the_table() {
     let refused = lost.cluster.propose(create_project("of-the-first")).await;
     assert!(matches!(&refused, Err(MetaClientError::Unreachable { .. })), "{refused:?}");
     hosts[0].cluster.propose(create_project("of-the-second")).await.unwrap();
-    let table = table_where(hosts[0].cluster.table(), |table| table.projects.len() == 2).await;
+    let table = wait_for_table_matching(hosts[0].cluster.table(), |table| table.projects.len() == 2).await;
     assert!(table.node(lost.cluster.node()).is_none() && table.nodes.len() == 3);
     hosts.push(lost);
     stop_all(hosts).await;
@@ -172,21 +172,21 @@ async fn host_with_another_clusters_folder_cannot_change_the_table() {
 async fn joining_host_registers_and_updates_its_address_after_a_move() {
     let seeds = founders(1);
     let mut hosts = start_all(&seeds).await;
-    table_where(hosts[0].cluster.table(), |_| true).await;
-    let mut joining = HostSeed::new(Origin::Joined);
+    wait_for_table_matching(hosts[0].cluster.table(), |_| true).await;
+    let mut joining = TestHostSetup::new(Origin::Joined);
     joining.join = vec![seeds[0].address.clone()];
     let joined = joining.start().await;
     let node = joined.cluster.node();
     let registered = |address: String| {
         move |table: &conclave_cluster::ClusterTable| table.node(node).is_some_and(|node| node.address == address)
     };
-    table_where(hosts[0].cluster.table(), registered(joining.address.clone())).await;
-    table_where(joined.cluster.table(), registered(joining.address.clone())).await;
+    wait_for_table_matching(hosts[0].cluster.table(), registered(joining.address.clone())).await;
+    wait_for_table_matching(joined.cluster.table(), registered(joining.address.clone())).await;
     joined.stop().await;
 
     let moved = joining.moved();
     hosts.push(moved.start().await);
-    table_where(hosts[0].cluster.table(), registered(moved.address.clone())).await;
+    wait_for_table_matching(hosts[0].cluster.table(), registered(moved.address.clone())).await;
     stop_all(hosts).await;
 }
 
@@ -195,7 +195,7 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     let seeds = founders(3);
     let hosts = start_all(&seeds).await;
     let outside = TableClient::start(vec![seeds[1].address.clone()], token());
-    table_where(outside.table(), |_| true).await;
+    wait_for_table_matching(outside.table(), |_| true).await;
 
     let hint = |shard: u16, term, host: usize| LeaderHint {
         shard: ShardId(shard),
@@ -219,7 +219,7 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
         let name = format!("by-{}", seed.address.replace([':', '.'], "-"));
         client.propose(std::slice::from_ref(&seed.address), &create_project(&name), TIMEOUT).await.unwrap();
     }
-    table_where(outside.table(), |table| table.projects.len() == 4).await;
+    wait_for_table_matching(outside.table(), |table| table.projects.len() == 4).await;
 
     let unknown_shard = MetaCommand::ActivateShard { shard: ShardId(SHARDS) };
     let refused = client.propose(&[seeds[0].address.clone()], &unknown_shard, TIMEOUT).await;
@@ -236,14 +236,14 @@ async fn table_updates_arrive_while_one_metadata_host_is_down() {
     let mut hosts = start_all(&seeds).await;
     let addresses = seeds.iter().map(|seed| seed.address.clone()).collect();
     let outside = TableClient::start(addresses, token());
-    table_where(outside.table(), |_| true).await;
+    wait_for_table_matching(outside.table(), |_| true).await;
     for host in &hosts {
-        table_where(host.cluster.table(), |_| true).await;
+        wait_for_table_matching(host.cluster.table(), |_| true).await;
     }
     hosts.remove(0).stop().await;
     let started = Instant::now();
     hosts[0].cluster.propose(create_project("later")).await.unwrap();
-    table_where(outside.table(), |table| table.projects.len() == 2).await;
+    wait_for_table_matching(outside.table(), |table| table.projects.len() == 2).await;
     assert!(started.elapsed() < TIMEOUT);
     stop_all(hosts).await;
 }

@@ -21,7 +21,7 @@ use conclave_types::{Clocks, RequiredClock};
 
 use crate::admission::{Survey, UpdateError, survey};
 use crate::deletions::{joined, write_deletions};
-use crate::order::in_order;
+use crate::order::visit_blocks_in_causal_order;
 use crate::places::{MAX_NESTED_TYPES, Places};
 use crate::split::part::{Parts, Sizes};
 use crate::structure::Bounds;
@@ -63,14 +63,14 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
     let mut left_out: Vec<LeftOut> = flawed.into_iter().map(|flawed| finder.flawed(flawed)).collect();
     let (applicable, survey) = shallow(applicable, &mut finder, &mut left_out)?;
 
-    let is_small = applicable.len() <= sizes.usual && Bounds::UPDATE.allow_clients(survey.clients()).is_ok();
+    let is_small = applicable.len() <= sizes.usual && Bounds::UPDATE.check_client_count(survey.clients()).is_ok();
     if left_out.is_empty() && is_small {
         let says_something = !survey.clocks.added.is_empty() || survey.clocks.deletes;
         let parts = if says_something { vec![applicable] } else { Vec::new() };
         return Ok(Accepted { parts, missing, ..Accepted::default() });
     }
     let mut parts = Parts::new(&applicable, sizes);
-    in_order(&applicable, &survey, |block| parts.add(block))?;
+    visit_blocks_in_causal_order(&applicable, &survey, |block| parts.add(block))?;
     left_out.extend(parts.take_too_large().into_iter().map(|part| finder.too_large(part, largest)));
     let mut deleted = survey.deleted;
     let mut repair = None;
@@ -98,7 +98,7 @@ fn shallow(
     if surveyed.types <= MAX_NESTED_TYPES {
         return Ok((update, surveyed));
     }
-    let mut places = Places::of_documents();
+    let mut places = Places::for_stored_document();
     let shallow = places.add(&update, &surveyed)?;
     let too_deep = places.take_too_deep();
     let shallow = (!too_deep.is_empty()).then(|| Bytes::from(shallow.into_owned()));

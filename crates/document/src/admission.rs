@@ -80,7 +80,7 @@ pub fn clocks_of(piece: &[u8]) -> Result<UpdateClocks, UpdateError> {
 ///
 /// For a 20-byte keystroke update, validation takes 0.12 us and the whole call 3 us.
 pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
-    let survey = survey_nesting(update, Bounds::UPDATE)?;
+    let survey = survey_and_check_nesting(update, Bounds::UPDATE)?;
     let decoded = guard::catch(|| Update::decode_v1(update));
     let decoded = decoded.map_err(|panic| UpdateError::Unreadable(panic.to_string()))?;
     let decoded = decoded.map_err(|error| UpdateError::Unreadable(error.to_string()))?;
@@ -108,10 +108,10 @@ pub(crate) struct Survey {
 
 /// Parses the update with [`survey`]. If it inserts more shared types than the nesting limit, also checks how deeply
 /// they are nested.
-pub(crate) fn survey_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
+pub(crate) fn survey_and_check_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
     let survey = survey(piece, bounds)?;
     if survey.types > MAX_NESTED_TYPES {
-        let mut places = Places::of_documents();
+        let mut places = Places::for_stored_document();
         places.add(piece, &survey)?;
         if !places.take_too_deep().is_empty() {
             return Err(UpdateError::TypeNesting { limit: MAX_NESTED_TYPES });
@@ -199,7 +199,7 @@ impl Surveyor {
         }
         clocks.deletes = !survey.deleted.is_empty();
         clocks.required = required(&clocks.added, &links, &survey.deleted);
-        bounds.allow_clients(survey.clients())?;
+        bounds.check_client_count(survey.clients())?;
         Ok(survey)
     }
 }

@@ -87,7 +87,7 @@ pub fn change(
     change: &Change,
 ) -> Result<Option<Bytes>, ChangeError> {
     change.allow(base.map_or(0, <[u8]>::len) + tail.iter().map(Bytes::len).sum::<usize>())?;
-    let loaded = Pieces::read(base, tail)?.load_for(client, |_| ())?;
+    let loaded = Pieces::read(base, tail)?.load_for_editing(client, |_| ())?;
     let stored: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
     let before = loaded.read(|txn| yrs::ReadTxn::snapshot(txn))?;
     let update = transact(loaded.doc(), |txn| {

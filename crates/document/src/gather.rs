@@ -30,8 +30,8 @@ pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     let mut open = Open::default();
     let mut read = Read::default();
     for update in updates {
-        let may_join = update.len() <= max_bytes && read.all_of(update);
-        if !may_join || open.bytes + update.len() > max_bytes || !open.ends_before(&read) {
+        let may_join = update.len() <= max_bytes && read.parse_single_client_update(update);
+        if !may_join || open.bytes + update.len() > max_bytes || !open.can_append_without_clock_gap(&read) {
             all.extend(std::mem::take(&mut open).close());
         }
         match may_join {
@@ -53,7 +53,7 @@ struct Read {
 
 impl Read {
     /// Parses `update`. Returns false if it is malformed or has blocks of several clients.
-    fn all_of(&mut self, update: &[u8]) -> bool {
+    fn parse_single_client_update(&mut self, update: &[u8]) -> bool {
         self.sections = 0;
         self.blocks.clear();
         self.deleted.clear();
@@ -104,7 +104,7 @@ struct Text {
 }
 
 impl Open {
-    fn ends_before(&self, next: &Read) -> bool {
+    fn can_append_without_clock_gap(&self, next: &Read) -> bool {
         let Some(first) = next.blocks.first() else { return true };
         self.sections.get(&first.client).is_none_or(|section| section.to == first.clock)
     }

@@ -81,13 +81,13 @@ fn pieces<'a>(
 
 /// Removes the common prefix and suffix from a hunk. Returns `None` if nothing remains.
 fn trimmed(old: &[u32], new: &[u32], hunk: Hunk) -> Option<Hunk> {
-    let (prefix, suffix) = same_ends(&old[hunk.old.clone()], &new[hunk.new.clone()]);
+    let (prefix, suffix) = common_prefix_and_suffix_lengths(&old[hunk.old.clone()], &new[hunk.new.clone()]);
     let Hunk { old, new } = hunk;
     let hunk = Hunk { old: old.start + prefix..old.end - suffix, new: new.start + prefix..new.end - suffix };
     (!hunk.old.is_empty() || !hunk.new.is_empty()).then_some(hunk)
 }
 
-fn same_ends(old: &[u32], new: &[u32]) -> (usize, usize) {
+fn common_prefix_and_suffix_lengths(old: &[u32], new: &[u32]) -> (usize, usize) {
     let prefix = old.iter().zip(new).take_while(|(one, other)| one == other).count();
     let rest = old[prefix..].iter().rev().zip(new[prefix..].iter().rev());
     (prefix, rest.take_while(|(one, other)| one == other).count())

@@ -86,7 +86,7 @@ impl Loaded {
         self.document.levels = levels;
     }
 
-    pub fn has_subdocuments(&mut self) {
+    pub fn mark_as_having_subdocuments(&mut self) {
         self.subdocuments = true;
     }
 
@@ -109,7 +109,7 @@ impl Loaded {
     }
 
     pub fn read<T>(&self, read: impl FnOnce(&yrs::Transaction<'_>) -> T) -> Result<T, Panicked> {
-        stack::for_levels(self.document.levels, || guard::catch(|| read(&self.document.transact())))
+        stack::with_stack_for_depth(self.document.levels, || guard::catch(|| read(&self.document.transact())))
     }
 
     pub fn clocks(&self) -> Result<Clocks, Panicked> {
@@ -123,7 +123,7 @@ impl Loaded {
     /// Deletes every element, to break the reference cycles between the document and its subdocuments. Garbage
     /// collection runs in a separate transaction, so that no element is freed while yrs is still notifying the
     /// subdocuments.
-    fn cut_subdocuments(&self) -> Result<(), DocumentError> {
+    fn break_subdocument_cycles(&self) -> Result<(), DocumentError> {
         let clocks = self.clocks()?;
         let ranges = clocks.into_iter().map(|(client, clock)| {
             let whole = 0..u32::try_from(clock).unwrap_or(u32::MAX);
@@ -143,7 +143,7 @@ impl Drop for Loaded {
     fn drop(&mut self) {
         if self.subdocuments {
             // On failure the document leaks. `drop` cannot report the error.
-            let _ = guard::catch(|| self.cut_subdocuments());
+            let _ = guard::catch(|| self.break_subdocument_cycles());
         }
     }
 }
@@ -153,10 +153,10 @@ impl Drop for Loaded {
 /// Dropping a yrs transaction commits it, and the commit may panic. If that happened while a panic in `work` is
 /// unwinding, the process would abort. The transaction is therefore dropped afterwards, in a separate `catch`.
 pub fn transact<T>(doc: &Document, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
-    stack::for_levels(doc.levels, || transact_here(doc, work))
+    stack::with_stack_for_depth(doc.levels, || transact_on_current_stack(doc, work))
 }
 
-fn transact_here<T>(doc: &Doc, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
+fn transact_on_current_stack<T>(doc: &Doc, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
     let mut txn = ManuallyDrop::new(guard::catch(|| doc.transact_mut())?);
     let done = guard::catch(|| {
         let result = work(&mut txn);
@@ -185,7 +185,7 @@ impl<'a> Pieces<'a> {
         let surveys = bytes.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
         let surveys = surveys.collect::<Result<Vec<Survey>, UpdateError>>()?;
         check_causal_order(&surveys)?;
-        let mut places = Places::of_documents();
+        let mut places = Places::for_stored_document();
         let bytes = bytes.into_iter().zip(&surveys).map(|(piece, survey)| places.add(piece, survey));
         let bytes = bytes.collect::<Result<_, UpdateError>>()?;
         Ok(Self { bytes, surveys, levels: places.deepest() })
@@ -193,11 +193,11 @@ impl<'a> Pieces<'a> {
 
     /// Loads the document and calls `finish` before the last transaction commits.
     pub fn load(&self, finish: impl FnOnce(&mut TransactionMut<'_>)) -> Result<Loaded, DocumentError> {
-        self.load_for(YjsClient(0), finish)
+        self.load_for_editing(YjsClient(0), finish)
     }
 
     /// Loads the document for editing as the Yjs client `client`.
-    pub fn load_for(
+    pub fn load_for_editing(
         &self,
         client: YjsClient,
         finish: impl FnOnce(&mut TransactionMut<'_>),
@@ -211,7 +211,7 @@ impl<'a> Pieces<'a> {
         loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
         if self.surveys.iter().any(|survey| survey.subdocuments > 0) {
-            loaded.has_subdocuments();
+            loaded.mark_as_having_subdocuments();
         } else {
             while updates.len() > UPDATES_PER_TRANSACTION {
                 loaded.apply(updates.by_ref().take(UPDATES_PER_TRANSACTION), |_| ())?;

@@ -6,7 +6,7 @@ use crate::admission::{Survey, UpdateError};
 use crate::structure::{self, Block, Bounds, Visitor};
 
 /// Calls the callback for every block of a surveyed update, each block after its dependencies.
-pub fn in_order(
+pub fn visit_blocks_in_causal_order(
     update: &[u8],
     survey: &Survey,
     mut visit: impl FnMut(&Block) -> Result<(), UpdateError>,
@@ -46,12 +46,12 @@ impl<F: FnMut(&Block) -> Result<(), UpdateError>> Visitor for BlockCallback<F> {
 /// million.
 #[derive(Default)]
 struct Sections {
-    places: Vec<SectionPlace>,
+    places: Vec<ClientReadPosition>,
     first: Option<usize>,
 }
 
 /// The read position within one client's blocks.
-struct SectionPlace {
+struct ClientReadPosition {
     client: YjsClient,
     clock: u64,
     position: usize,
@@ -65,7 +65,7 @@ impl Visitor for Sections {
 
     fn section(&mut self, client: YjsClient, from: u64, _: u64) {
         if let Some(position) = self.first.take() {
-            self.places.push(SectionPlace { client, clock: from, position });
+            self.places.push(ClientReadPosition { client, clock: from, position });
         }
     }
 }

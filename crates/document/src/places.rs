@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use conclave_types::{AddedClocks, YjsClient};
 
 use crate::admission::{Survey, UpdateError};
-use crate::order::in_order;
+use crate::order::visit_blocks_in_causal_order;
 use crate::structure::{Block, Content, Id, Place};
 use amended::{Amended, Correction};
 
@@ -102,7 +102,7 @@ impl Default for Places {
 impl Places {
     /// Creates an index for a stored document. Content that is nested too deeply is dropped instead of causing an
     /// error.
-    pub fn of_documents() -> Self {
+    pub fn for_stored_document() -> Self {
         Self::new(Depth::Cut(Vec::new()))
     }
 
@@ -132,7 +132,7 @@ impl Places {
     /// indexed; see [`forget`](Self::forget).
     pub fn add<'a>(&mut self, update: &'a [u8], survey: &Survey) -> Result<Cow<'a, [u8]>, UpdateError> {
         let mut amended = Amended::default();
-        in_order(update, survey, |block| self.add_block(update, block, &mut amended))?;
+        visit_blocks_in_causal_order(update, survey, |block| self.add_block(update, block, &mut amended))?;
         Ok(amended.finish(update, survey))
     }
 

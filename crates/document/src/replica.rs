@@ -18,7 +18,7 @@ use crate::places::Places;
 use crate::state_vector::encode_state_vector;
 use crate::steps;
 use crate::structure::Bounds;
-use crate::units::{Units, may_hold_pairs};
+use crate::units::{Units, may_contain_surrogate_pairs};
 use runs::{Runs, Writer};
 
 /// Deletes `delete` units at position `at`, then inserts `insert`. Positions count UTF-16 code units, as in Yjs.
@@ -103,7 +103,7 @@ impl Replica {
     /// Applies the edits in order and returns them as one update. Applies nothing if an edit is out of range or splits
     /// a character.
     pub fn edit(&mut self, root: &str, edits: &[Edit]) -> Result<Bytes, ReplicaError> {
-        self.may_hold_pairs |= edits.iter().any(|edit| may_hold_pairs(edit.insert.as_bytes()));
+        self.may_hold_pairs |= edits.iter().any(|edit| may_contain_surrogate_pairs(edit.insert.as_bytes()));
         if self.may_hold_pairs {
             self.check_character_boundaries(root, edits)?;
         }
@@ -115,7 +115,7 @@ impl Replica {
         }
         let text = self.text_ref(root)?;
         let update = transact(self.loaded.doc(), |txn| {
-            in_range(text.len(txn), edits)?;
+            check_edits_in_range(text.len(txn), edits)?;
             for edit in edits {
                 if edit.delete > 0 {
                     text.remove_range(txn, edit.at, edit.delete);
@@ -180,7 +180,7 @@ impl Replica {
     fn check_character_boundaries(&mut self, root: &str, edits: &[Edit]) -> Result<(), ReplicaError> {
         let text = self.text_ref(root)?;
         let (length, units) = self.loaded.read(|txn| (text.len(txn), Units::of(&text, txn)))?;
-        in_range(length, edits)?;
+        check_edits_in_range(length, edits)?;
         let Some(mut units) = units else { return Ok(()) };
         for Edit { at, delete, insert } in edits {
             if units.splits_character(*at) || units.splits_character(at + delete) {
@@ -205,10 +205,10 @@ impl Replica {
             known.iter().for_each(|(client, end)| self.places.forget(*client, *end));
         })?;
         if survey.subdocuments > 0 {
-            self.loaded.has_subdocuments();
+            self.loaded.mark_as_having_subdocuments();
         }
         self.sole_writer = None;
-        self.may_hold_pairs |= may_hold_pairs(&update);
+        self.may_hold_pairs |= may_contain_surrogate_pairs(&update);
         self.integrate(steps::decode(&update, survey)?)
     }
 
@@ -231,7 +231,7 @@ impl Replica {
 impl SoleWriter {
     fn edit(&mut self, client: YjsClient, root: &str, edits: &[Edit]) -> Result<Vec<u8>, ReplicaError> {
         let runs = self.texts.entry(root.to_owned()).or_default();
-        in_range(runs.len(), edits)?;
+        check_edits_in_range(runs.len(), edits)?;
         let mut writer = Writer::new(client.0, root, self.clock);
         for Edit { at, delete, insert } in edits {
             if *delete > 0 {
@@ -259,7 +259,7 @@ fn units(text: &str) -> u32 {
 }
 
 /// Checks that all edits are within the text. yrs panics on positions beyond the end.
-fn in_range(mut len: u32, edits: &[Edit]) -> Result<(), ReplicaError> {
+fn check_edits_in_range(mut len: u32, edits: &[Edit]) -> Result<(), ReplicaError> {
     for Edit { at, delete, insert } in edits {
         if at.checked_add(*delete).is_none_or(|end| end > len) {
             return Err(ReplicaError::OutOfRange { at: *at, len });

@@ -78,7 +78,7 @@ fn load(state: State<'_>, client: YjsClient) -> Result<Loaded, RestoreError> {
     if pieces.surveys.iter().any(|survey| survey.subdocuments > 0) {
         return Err(RestoreError::Subdocuments);
     }
-    Ok(pieces.load_for(client, |_| ())?)
+    Ok(pieces.load_for_editing(client, |_| ())?)
 }
 
 fn roots(loaded: &Loaded) -> Result<Vec<String>, Panicked> {

@@ -9,8 +9,8 @@ pub(crate) mod part;
 use bytes::Bytes;
 use conclave_types::limits::MAX_UPDATE_BYTES;
 
-use crate::admission::{UpdateError, survey_nesting};
-use crate::order::in_order;
+use crate::admission::{UpdateError, survey_and_check_nesting};
+use crate::order::visit_blocks_in_causal_order;
 use crate::structure::Bounds;
 use part::{Parts, Sizes};
 
@@ -28,28 +28,28 @@ use part::{Parts, Sizes};
 /// - [`UpdateError::TooLarge`] with the part limit if a single value, embed, format, binary or name does not fit in a
 ///   part. [`accept`](crate::accept()) omits such an element instead.
 pub fn split(update: &Bytes, max_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
-    split_to(update, Sizes { usual: max_bytes, largest: max_bytes })
+    split_with_size_limits(update, Sizes { usual: max_bytes, largest: max_bytes })
 }
 
 /// Like [`split`], but an indivisible element above `usual_bytes` gets its own larger part, up to the maximum update
 /// size.
-pub fn split_around(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
-    split_to(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
+pub fn split_allowing_large_elements(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
+    split_with_size_limits(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
 }
 
-fn split_to(update: &Bytes, sizes: Sizes) -> Result<Vec<Bytes>, UpdateError> {
+fn split_with_size_limits(update: &Bytes, sizes: Sizes) -> Result<Vec<Bytes>, UpdateError> {
     let sizes = Sizes { usual: sizes.usual.min(MAX_UPDATE_BYTES), largest: sizes.largest.min(MAX_UPDATE_BYTES) };
     if update.len() <= sizes.usual {
-        match survey_nesting(update, Bounds::UPDATE) {
+        match survey_and_check_nesting(update, Bounds::UPDATE) {
             Ok(_) => return Ok(vec![update.clone()]),
             // An update with too many clients is not an error here: split it into parts with fewer clients each.
             Err(UpdateError::TooManyClients { .. }) => {}
             Err(error) => return Err(error),
         }
     }
-    let survey = survey_nesting(update, Bounds::MESSAGE)?;
+    let survey = survey_and_check_nesting(update, Bounds::MESSAGE)?;
     let mut parts = Parts::new(update, sizes);
-    in_order(update, &survey, |block| parts.add(block))?;
+    visit_blocks_in_causal_order(update, &survey, |block| parts.add(block))?;
     if let Some(part) = parts.take_too_large().first() {
         return Err(UpdateError::TooLarge { bytes: part.bytes, limit: sizes.largest });
     }

@@ -16,11 +16,11 @@ const AROUND_BYTES: usize = 256 << 10;
 
 /// Runs `work` on a stack large enough for the deepest document. Use it to print or drop a document's JSON, because
 /// serde_json recurses too.
-pub fn with_stack<T>(work: impl FnOnce() -> T) -> T {
+pub fn with_large_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(STACK_BYTES, STACK_BYTES + AROUND_BYTES, work)
 }
 
 /// Runs `work` with enough stack for a document nested `levels` deep.
-pub fn for_levels<T>(levels: usize, work: impl FnOnce() -> T) -> T {
-    if levels <= LEVELS_ON_THREAD_STACK { work() } else { with_stack(work) }
+pub fn with_stack_for_depth<T>(levels: usize, work: impl FnOnce() -> T) -> T {
+    if levels <= LEVELS_ON_THREAD_STACK { work() } else { with_large_stack(work) }
 }

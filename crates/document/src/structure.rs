@@ -52,7 +52,7 @@ impl Bounds {
     /// growth is limited earlier, when new updates are checked.
     pub const DOCUMENT: Self = Self { bytes: usize::MAX, clients: usize::MAX, elements: usize::MAX };
 
-    pub fn allow_clients(self, clients: usize) -> Result<(), UpdateError> {
+    pub fn check_client_count(self, clients: usize) -> Result<(), UpdateError> {
         if clients > self.clients {
             return Err(UpdateError::TooManyClients { limit: self.clients });
         }
@@ -60,7 +60,7 @@ impl Bounds {
     }
 
     /// Subtracts `declared` from the remaining element limit, or fails if the limit is exceeded.
-    fn take_elements(&mut self, declared: u64) -> Result<(), UpdateError> {
+    fn deduct_from_element_limit(&mut self, declared: u64) -> Result<(), UpdateError> {
         let left = usize::try_from(declared).ok().and_then(|declared| self.elements.checked_sub(declared));
         self.elements = left.ok_or(UpdateError::TooManyElements { limit: MAX_MESSAGE_ELEMENTS })?;
         Ok(())
@@ -210,13 +210,13 @@ pub fn text_of<'a>(update: &'a [u8], block: &Block) -> Option<(&'a [u8], &'a str
 
 fn clients(cursor: &mut Cursor<'_>, bounds: Bounds, min_bytes: u64) -> Result<u64, UpdateError> {
     let clients = cursor.count(min_bytes)?;
-    bounds.allow_clients(usize::try_from(clients).unwrap_or(usize::MAX))?;
+    bounds.check_client_count(usize::try_from(clients).unwrap_or(usize::MAX))?;
     Ok(clients)
 }
 
 fn section(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visitor) -> Result<(), UpdateError> {
     let blocks = cursor.count(MIN_BLOCK_BYTES)?;
-    bounds.take_elements(blocks)?;
+    bounds.deduct_from_element_limit(blocks)?;
     let client = YjsClient(cursor.number()?);
     let from = cursor.number()?;
     if blocks == 0 {
@@ -296,7 +296,7 @@ fn id(cursor: &mut Cursor<'_>) -> Result<Id, UpdateError> {
 fn deleted(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visitor) -> Result<(), UpdateError> {
     let client = YjsClient(cursor.number()?);
     let ranges = cursor.count(MIN_RANGE_BYTES)?;
-    bounds.take_elements(ranges)?;
+    bounds.deduct_from_element_limit(ranges)?;
     if ranges == 0 {
         return Err(UpdateError::Empty);
     }

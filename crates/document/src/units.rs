@@ -38,6 +38,6 @@ impl Units {
 
 /// True if the bytes may contain a character that needs a surrogate pair, which is a four-byte UTF-8 sequence. Binary
 /// data can cause false positives.
-pub fn may_hold_pairs(bytes: &[u8]) -> bool {
+pub fn may_contain_surrogate_pairs(bytes: &[u8]) -> bool {
     bytes.windows(4).any(|four| four[0] >= 0xf0 && four[1..].iter().all(|byte| byte & 0xc0 == 0x80))
 }

@@ -93,7 +93,7 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
     match out {
         Out::Any(any) => plain(&any),
         Out::YText(text) => Value::String(text.get_string(txn)),
-        Out::YArray(elements) => nested_array(&elements, txn),
+        Out::YArray(elements) => nested_array_to_json(&elements, txn),
         Out::YMap(entries) => object(&entries, txn),
         Out::YXmlElement(node) => xml(XmlOut::Element(node), txn),
         Out::YXmlText(node) => xml(XmlOut::Text(node), txn),
@@ -105,7 +105,7 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
 
 /// Renders a nested array. An array that contains text is rendered as a string instead; no editor writes such an array.
 /// It cannot be iterated as an array, because yrs loops forever if the text has a surrogate pair.
-fn nested_array(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
+fn nested_array_to_json(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }
 

@@ -35,10 +35,10 @@ pub fn regressions(target: &str) -> Vec<Input> {
 /// Returns the recorded multi-author sessions, each as updates in the order a server received them.
 pub fn sessions() -> Vec<Vec<Bytes>> {
     let sessions = SESSIONS.split("\n\n").filter(|session| !session.trim().is_empty());
-    sessions.map(|session| session.lines().map(update_of).collect()).collect()
+    sessions.map(|session| session.lines().map(update_from_hex_line).collect()).collect()
 }
 
-fn update_of(line: &str) -> Bytes {
+fn update_from_hex_line(line: &str) -> Bytes {
     Input::from_hex(line).expect("hex").parts.swap_remove(0)
 }
 

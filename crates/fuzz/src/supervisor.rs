@@ -58,7 +58,7 @@ pub fn run(plan: &Plan, target: &str) -> Result<Tally> {
     let mut seed = plan.seed;
     loop {
         let left = plan.length.after(tally.progress.inputs, began.elapsed());
-        let (progress, crash) = try_once(plan, target, seed, left)?;
+        let (progress, crash) = run_one_worker(plan, target, seed, left)?;
         tally.add(progress);
         let Some((input, what)) = crash else { break };
         tally.findings.push(Finding { target: target.to_owned(), seed, input, what });
@@ -85,7 +85,7 @@ impl Tally {
 type Crash = (Option<Input>, String);
 
 /// Runs one worker. Returns its progress, and its failure if it ended early.
-fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Crash>)> {
+fn run_one_worker(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Crash>)> {
     let current = plan.folder.join(format!("{target}.input"));
     let words = plan.folder.join(format!("{target}.stderr"));
     let mut command = Command::new(&plan.program);
@@ -94,7 +94,7 @@ fn try_once(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Pro
     // The input identifies a finding, so no backtrace is needed.
     command.env("RUST_BACKTRACE", "0");
     let mut child = command.spawn().with_context(|| format!("cannot start {}", plan.program.display()))?;
-    let lines = lines_of(&mut child)?;
+    let lines = spawn_output_reader(&mut child)?;
     let heard = listen(&lines, plan.patience);
     if heard.end == End::Silent {
         child.kill().context("cannot end a worker that hangs")?;
@@ -142,7 +142,7 @@ fn listen(lines: &Receiver<String>, patience: Duration) -> WorkerReport {
 
 /// Reads the worker's output lines on a thread, which ends when the output closes.
 #[expect(clippy::disallowed_methods, reason = "a program of its own, whose threads nobody else gives")]
-fn lines_of(child: &mut Child) -> Result<Receiver<String>> {
+fn spawn_output_reader(child: &mut Child) -> Result<Receiver<String>> {
     let output = child.stdout.take().context("a worker has no output")?;
     let (lines, received) = sync_channel(MAX_LINES);
     std::thread::spawn(move || {

@@ -51,7 +51,7 @@ impl Authority {
     }
 
     /// Waits up to `KEYS_TIMEOUT` for a newly started gateway to receive the cluster's keys.
-    pub async fn keys_known(&self) {
+    pub async fn wait_for_token_keys(&self) {
         let mut table = self.table.clone();
         let _ = tokio::time::timeout(KEYS_TIMEOUT, table.wait_for(Option::is_some)).await;
     }
@@ -91,7 +91,7 @@ impl Caller {
 
     /// Waits until the caller's token and any [renewal](Self::prolong) have expired. Reads the wall clock only once, so
     /// a later clock jump does not close open streams.
-    pub async fn token_ended(&self) {
+    pub async fn wait_for_token_expiry(&self) {
         let mut counted = self.signer.clock.wall();
         loop {
             let expires = self.signer.claims.lock().expires;
@@ -189,7 +189,7 @@ where
         let copy = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, copy);
         Box::pin(async move {
-            authority.keys_known().await;
+            authority.wait_for_token_keys().await;
             match authority.admit(request.headers()) {
                 Ok(caller) => {
                     request.extensions_mut().insert(caller);

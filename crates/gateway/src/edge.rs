@@ -86,7 +86,7 @@ impl Edge {
                 })
             }
         }));
-        let web = Calls::new(for_browsers(guarded.clone()));
+        let web = Calls::new(with_grpc_web_and_cors(guarded.clone()));
         Edge { core, authority, guarded, web, beside }
     }
 }
@@ -105,7 +105,7 @@ impl Service<Request<Body>> for Edge {
         if request.uri().path().starts_with("/conclave.v1.") {
             let calls = if is_native(&request) { &self.guarded } else { &self.web };
             Box::pin(calls.clone().oneshot(request))
-        } else if websocket::is_ours(request.uri().path()) {
+        } else if websocket::is_editor_endpoint(request.uri().path()) {
             let answer = websocket::accept(&self.core, &self.authority, request);
             Box::pin(ready(Ok(answer)))
         } else if let Some(answer) = self.core.options.page.then(|| conclave_page::answer(&request)).flatten() {
@@ -139,7 +139,7 @@ async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
         _ => {}
     }
     let path = method.path;
-    let span = trace::edge_call(path, &parts.headers);
+    let span = trace::gateway_call_span(path, &parts.headers);
     trace::inject(&span, &mut parts.headers);
     let call = Call::new(&core, &caller, path, &parts.headers);
     let began = core.clock.monotonic();
@@ -154,7 +154,7 @@ async fn answer(call: &Call<'_>, method: &Method, body: Body) -> Result<Response
     let request = collect(body).await?;
     match method.kind {
         Kind::Read | Kind::Ephemeral | Kind::Write | Kind::Receive => {
-            Ok(call.to_room(request, method).await?.into_response())
+            Ok(call.forward_to_room(request, method).await?.into_response())
         }
         Kind::ReadAllShards => {
             let page = list_rooms(call, request).await?;
@@ -175,7 +175,7 @@ fn is_native(request: &Request<Body>) -> bool {
 
 /// Wraps the service for gRPC-Web. Any origin is allowed, because callers authenticate with a token and never with a
 /// cookie.
-fn for_browsers(
+fn with_grpc_web_and_cors(
     calls: Calls,
 ) -> impl Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send> + Clone + Send + Sync {
     let cors = CorsLayer::new()

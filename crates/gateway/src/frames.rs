@@ -39,28 +39,28 @@ impl Deframer {
     /// Consumes a chunk and returns the completed messages. Buffers the remainder until the next chunk.
     pub fn push(&mut self, mut chunk: Bytes) -> Result<Run, FrameError> {
         if self.carry.is_empty() {
-            let whole = whole_bytes(&chunk, self.limit)?;
+            let whole = complete_messages_len(&chunk, self.limit)?;
             let run = chunk.split_to(whole);
             self.carry.put_slice(&chunk);
             return Ok(Run(run));
         }
         self.carry.put_slice(&chunk);
-        let whole = whole_bytes(&self.carry, self.limit)?;
+        let whole = complete_messages_len(&self.carry, self.limit)?;
         Ok(Run(self.carry.split_to(whole).freeze()))
     }
 
     /// Like [`push`](Self::push), but avoids copying the messages that are entirely in this chunk. Returns two possibly
     /// empty runs: the message started by earlier chunks, then the others. Use it for bodies whose chunks usually end
     /// inside a message.
-    pub fn push_apart(&mut self, mut chunk: Bytes) -> Result<[Run; 2], FrameError> {
+    pub fn push_without_copying(&mut self, mut chunk: Bytes) -> Result<[Run; 2], FrameError> {
         let mut begun = Run::default();
         if !self.carry.is_empty() {
-            self.carry_on(PREFIX_BYTES, &mut chunk);
-            whole_bytes(&self.carry, self.limit)?;
+            self.fill_partial_message_buffer(PREFIX_BYTES, &mut chunk);
+            complete_messages_len(&self.carry, self.limit)?;
             if self.carry.len() >= PREFIX_BYTES {
-                self.carry_on(PREFIX_BYTES + message_length(&self.carry), &mut chunk);
+                self.fill_partial_message_buffer(PREFIX_BYTES + message_length(&self.carry), &mut chunk);
             }
-            if whole_bytes(&self.carry, self.limit)? == 0 {
+            if complete_messages_len(&self.carry, self.limit)? == 0 {
                 return Ok([begun, Run::default()]);
             }
             begun = Run(self.carry.split().freeze());
@@ -69,7 +69,7 @@ impl Deframer {
     }
 
     /// Moves bytes from the chunk to the buffer until the buffer has `until` bytes or the chunk is empty.
-    fn carry_on(&mut self, until: usize, chunk: &mut Bytes) {
+    fn fill_partial_message_buffer(&mut self, until: usize, chunk: &mut Bytes) {
         let missing = until.saturating_sub(self.carry.len()).min(chunk.len());
         self.carry.put_slice(&chunk.split_to(missing));
     }
@@ -184,7 +184,7 @@ fn message_length(prefixed: &[u8]) -> usize {
 }
 
 /// Returns the total length of the complete messages at the start of `bytes`.
-fn whole_bytes(bytes: &[u8], limit: usize) -> Result<usize, FrameError> {
+fn complete_messages_len(bytes: &[u8], limit: usize) -> Result<usize, FrameError> {
     let mut at = 0;
     while bytes.len() - at >= PREFIX_BYTES {
         if bytes[at] != 0 {
@@ -235,7 +235,7 @@ mod tests {
             assert_eq!(deframer.finish(), Ok(()));
             let mut seen = Vec::new();
             for start in (0..whole.len()).step_by(size) {
-                let runs = deframer.push_apart(whole.slice(start..(start + size).min(whole.len()))).unwrap();
+                let runs = deframer.push_without_copying(whole.slice(start..(start + size).min(whole.len()))).unwrap();
                 seen.extend(runs.iter().flat_map(payloads));
             }
             assert_eq!(seen, parts.map(<[u8]>::to_vec), "chunks of {size}, apart");
@@ -254,14 +254,14 @@ mod tests {
     fn messages_after_a_reassembled_message_are_not_copied() {
         let whole = body(&[b"one", b"two", b"three", b"four"]);
         let mut deframer = Deframer::new(10);
-        assert!(deframer.push_apart(whole.slice(..6)).unwrap().iter().all(Run::is_empty));
-        let [begun, others] = deframer.push_apart(whole.slice(6..whole.len() - 1)).unwrap();
+        assert!(deframer.push_without_copying(whole.slice(..6)).unwrap().iter().all(Run::is_empty));
+        let [begun, others] = deframer.push_without_copying(whole.slice(6..whole.len() - 1)).unwrap();
         assert_eq!(
             (payloads(&begun), payloads(&others)),
             (vec![b"one".to_vec()], vec![b"two".to_vec(), b"three".to_vec()])
         );
         assert_eq!(others.into_bytes().as_ptr(), whole[8..].as_ptr());
-        let [begun, others] = deframer.push_apart(whole.slice(whole.len() - 1..)).unwrap();
+        let [begun, others] = deframer.push_without_copying(whole.slice(whole.len() - 1..)).unwrap();
         assert_eq!((payloads(&begun), others), (vec![b"four".to_vec()], Run::default()));
     }
 
@@ -272,8 +272,8 @@ mod tests {
         assert_eq!(error, FrameError::TooLarge { limit: 10, actual: 11 });
         assert_eq!(error.to_string(), "message of 11 bytes is over the limit of 10 bytes");
         let mut deframer = Deframer::new(10);
-        deframer.push_apart(Bytes::from_static(&[0, 0])).unwrap();
-        assert_eq!(deframer.push_apart(Bytes::from_static(&[0, 0, 11])).unwrap_err(), error);
+        deframer.push_without_copying(Bytes::from_static(&[0, 0])).unwrap();
+        assert_eq!(deframer.push_without_copying(Bytes::from_static(&[0, 0, 11])).unwrap_err(), error);
     }
 
     #[test]

@@ -110,7 +110,7 @@ async fn beside(options: &GatewayOptions) -> (HealthReporter, Routes) {
 
 /// Reports the gateway as ready once it has a shard map.
 async fn become_ready(core: &Core, health: &HealthReporter) {
-    core.router.newer_map(None).await;
+    core.router.wait_for_newer_map(None).await;
     health.set_service_status(READY, ServingStatus::Serving).await;
 }
 

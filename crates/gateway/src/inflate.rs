@@ -55,7 +55,7 @@ struct InflatedBody {
 
 impl InflatedBody {
     /// Returns true if the received messages may be decompressed now.
-    fn is_due(&self) -> bool {
+    fn may_decompress_now(&self) -> bool {
         // Stop buffering once the data exceeds the size limit of one message. Pass it on, so that the `Deframer` that
         // reads this body rejects it.
         let is_too_long = self.received.len() > PREFIX_BYTES + MAX_UNARY_BYTES;
@@ -69,7 +69,7 @@ impl http_body::Body for InflatedBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         loop {
-            if self.is_due()
+            if self.may_decompress_now()
                 && let Some(message) = next_message(&mut self.received)
             {
                 return Poll::Ready(Some(Ok(Frame::data(message))));

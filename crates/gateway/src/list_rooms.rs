@@ -34,13 +34,13 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
     let mut page = ListRoomsResponse::default();
     let mut bytes = 0;
     for _ in 0..SHARDS_PER_PAGE {
-        let shard = RoomsPage::of_token(&token)?.shard;
+        let shard = RoomsPage::from_page_token(&token)?.shard;
         if usize::from(shard.0) >= shards {
             return Err(ApiError::field_invalid("page_token", "must be one that a list returned").into());
         }
         let wanted = page_size.saturating_sub(page.rooms.len() as u32);
         let part = ListRoomsRequest { parent: String::new(), page_size: wanted, page_token: token.clone() };
-        let answer = call.to_shard(shard, framed(&part)).await?;
+        let answer = call.forward_read_to_shard(shard, framed(&part)).await?;
         bytes += answer.message().len();
         if bytes > MAX_PAGE_BYTES && !page.rooms.is_empty() {
             // This shard's response does not fit, so the next page starts with it.

@@ -176,7 +176,7 @@ mod tests {
             tokio::io::AsyncWriteExt::write_all(&mut stream, &empty_settings).await.unwrap();
             // Read until the request headers have arrived, then close the connection.
             let mut seen = Vec::new();
-            while !holds_headers(&seen) {
+            while !contains_headers_frame(&seen) {
                 let mut part = [0; 1_024];
                 let read = tokio::io::AsyncReadExt::read(&mut stream, &mut part).await.unwrap();
                 assert_ne!(read, 0, "the caller stays");
@@ -190,7 +190,7 @@ mod tests {
 
     /// True if the bytes after the HTTP/2 preface contain a HEADERS frame. A frame starts with length (24 bits), type,
     /// flags and stream id.
-    fn holds_headers(bytes: &[u8]) -> bool {
+    fn contains_headers_frame(bytes: &[u8]) -> bool {
         const PREFACE_BYTES: usize = 24;
         const HEADERS: u8 = 1;
         let mut rest = bytes.get(PREFACE_BYTES..).unwrap_or_default();

@@ -132,7 +132,7 @@ impl<'a> RetryLoop<'a> {
             if let Some(failed) = failed.take()
                 && let ControlFlow::Break(verdict) = self.failed(failed, Repeat::Idempotent).await
             {
-                return Err(given_up(verdict));
+                return Err(status_after_giving_up(verdict));
             }
             let host = self.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             let node = host.node;
@@ -141,7 +141,7 @@ impl<'a> RetryLoop<'a> {
                     biased;
                     opened = attempt(host) => opened,
                     // Stop waiting for a hung host as soon as another host becomes leader.
-                    (leader, term) = self.core.router.led_elsewhere(self.shard, node) => {
+                    (leader, term) = self.core.router.wait_for_other_leader(self.shard, node) => {
                         Err(Failed::deposed(&leader, term))
                     }
                 }
@@ -169,27 +169,27 @@ impl<'a> RetryLoop<'a> {
                     Some(leader) => self.asked = Some(leader),
                     None => {
                         self.hops = 0;
-                        self.wait_for_leader(self.leader_wait()).await;
+                        self.wait_for_leader(self.leader_retry_delay()).await;
                     }
                 }
             }
             Next::WaitForLeader => {
                 // The host that reported no leader may have just started and not know the leader yet. If the router
                 // knows a leader, try that one without waiting.
-                if let Some(leader) = self.serving_elsewhere() {
+                if let Some(leader) = self.other_serving_leader() {
                     self.asked = Some(leader);
-                    return self.on_time(final_verdict);
+                    return self.continue_unless_timed_out(final_verdict);
                 }
                 self.hops = 0;
                 let asked_for = retry_after(&failed.failure).unwrap_or_default().min(MAX_GO_AWAY_WAIT);
-                self.wait_for_leader(self.leader_wait().max(asked_for)).await;
+                self.wait_for_leader(self.leader_retry_delay().max(asked_for)).await;
             }
             Next::AwaitTable => {
                 let known = self.core.router.map().map(|map| map.revision);
-                let pause = self.leader_wait();
+                let pause = self.leader_retry_delay();
                 // If no newer shard map arrives in time, retry anyway. If that attempt is rejected too, the loop waits
                 // here again.
-                let _ = tokio::time::timeout(pause, self.core.router.newer_map(known)).await;
+                let _ = tokio::time::timeout(pause, self.core.router.wait_for_newer_map(known)).await;
                 self.asked = None;
             }
             Next::ProbeAnother => {
@@ -197,9 +197,9 @@ impl<'a> RetryLoop<'a> {
                     self.core.router.suspect(self.shard, host.node);
                 }
                 let spent = !self.core.retries.withdraw();
-                self.move_on();
+                self.select_next_host();
                 let all_suspect = self.asked.as_ref().is_none_or(|host| self.core.router.is_suspect(host.node));
-                if (spent || all_suspect) && self.wait_for_leader_news(self.leader_wait()).await {
+                if (spent || all_suspect) && self.wait_for_leader_news(self.leader_retry_delay()).await {
                     self.asked = self.core.router.first(self.shard);
                 }
             }
@@ -210,16 +210,16 @@ impl<'a> RetryLoop<'a> {
                 self.wait(delay).await;
             }
         }
-        self.on_time(final_verdict)
+        self.continue_unless_timed_out(final_verdict)
     }
 
-    fn on_time(&self, final_verdict: impl FnOnce() -> Verdict) -> ControlFlow<Verdict> {
+    fn continue_unless_timed_out(&self, final_verdict: impl FnOnce() -> Verdict) -> ControlFlow<Verdict> {
         if self.remaining().is_zero() { ControlFlow::Break(final_verdict()) } else { ControlFlow::Continue(()) }
     }
 
     /// Returns the leader that the router knows to be serving, unless it is the host that was just tried. Returns a
     /// leader at most `MAX_HOPS` times in a row, because the router's information may be stale.
-    fn serving_elsewhere(&mut self) -> Option<ShardHost> {
+    fn other_serving_leader(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
         self.hops += 1;
@@ -236,7 +236,7 @@ impl<'a> RetryLoop<'a> {
         (!asked && !self.core.router.is_suspect(leader.node)).then_some(leader)
     }
 
-    fn move_on(&mut self) {
+    fn select_next_host(&mut self) {
         self.asked = match &self.asked {
             Some(host) => self.core.router.after(self.shard, host.node),
             None => self.core.router.first(self.shard),
@@ -246,7 +246,7 @@ impl<'a> RetryLoop<'a> {
     /// Returns the delay before the next attempt to find a leader. If the retry budget is exhausted, the delay is
     /// longer, but the call does not fail. Otherwise a single election could exhaust the budget and cause errors for
     /// all clients.
-    fn leader_wait(&self) -> Duration {
+    fn leader_retry_delay(&self) -> Duration {
         let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { BUDGET_EXHAUSTED_WAIT_MS };
         self.core.jitter.duration_ms(range)
     }
@@ -256,13 +256,13 @@ impl<'a> RetryLoop<'a> {
         if self.wait_for_leader_news(most).await {
             self.asked = self.core.router.first(self.shard);
         } else {
-            self.move_on();
+            self.select_next_host();
         }
     }
 
     async fn wait_for_leader_news(&self, most: Duration) -> bool {
         tokio::select! {
-            () = self.core.router.new_leader_serving(self.shard) => true,
+            () = self.core.router.wait_for_new_serving_leader(self.shard) => true,
             () = self.wait(most) => false,
         }
     }
@@ -273,7 +273,7 @@ impl<'a> RetryLoop<'a> {
 }
 
 /// Returns the status for the client when no host accepts its stream.
-fn given_up(verdict: Verdict) -> Status {
+fn status_after_giving_up(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Pass(status) if status.code() != Code::Ok => status,
         Verdict::Pass(_) | Verdict::Unknown | Verdict::NoHostAnswered => ApiError::no_leader().into(),

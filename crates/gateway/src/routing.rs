@@ -101,7 +101,7 @@ impl Router {
     }
 
     /// Waits for a shard map newer than `revision`, or for any map if `revision` is `None`.
-    pub async fn newer_map(&self, revision: Option<u64>) {
+    pub async fn wait_for_newer_map(&self, revision: Option<u64>) {
         let newer = |map: &Option<Arc<ShardMap>>| map.as_ref().map(|map| map.revision) > revision;
         // The router owns the sender, so the wait cannot fail.
         let _ = self.map.subscribe().wait_for(newer).await;
@@ -145,7 +145,7 @@ impl Router {
 
     /// Waits until a new leader of the shard announces that it is serving. Leaders announce this immediately, so calls
     /// that wait for an election resume without delay.
-    pub async fn new_leader_serving(&self, shard: ShardId) {
+    pub async fn wait_for_new_serving_leader(&self, shard: ShardId) {
         let mut news = self.news.subscribe();
         let before = self.known(shard);
         loop {
@@ -160,7 +160,7 @@ impl Router {
 
     /// Waits until a host other than `node` leads the shard in a newer term. A hung leader cannot report that it lost
     /// the leadership, so the gateway relies on the leader hint that names its successor.
-    pub async fn led_elsewhere(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
+    pub async fn wait_for_other_leader(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
         let known_term = self.known(shard).map_or(0, |known| known.hint.term);
         loop {
@@ -293,13 +293,13 @@ mod tests {
     fn waiters_wake_only_when_the_leader_announces_itself() {
         let (router, _) = router();
         let hint = LeaderHint { node: node(3), term: 5 };
-        let mut news = std::pin::pin!(router.new_leader_serving(SHARD));
+        let mut news = std::pin::pin!(router.wait_for_new_serving_leader(SHARD));
         assert_eq!(told(&mut news), None);
         router.hear(SHARD, hint);
         assert_eq!(told(&mut news), None, "it may not answer yet");
         assert_eq!(asked(router.first(SHARD)), 3, "whoever asks now asks there");
         assert_eq!(router.serving(SHARD), None);
-        let mut later = std::pin::pin!(router.new_leader_serving(SHARD));
+        let mut later = std::pin::pin!(router.wait_for_new_serving_leader(SHARD));
         assert_eq!(told(&mut later), None);
         router.learn(SHARD, hint);
         assert_eq!((told(&mut news), told(&mut later)), (Some(()), Some(())));
@@ -328,7 +328,7 @@ mod tests {
         let (router, _) = router();
         router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
         router.confirm(SHARD, node(1));
-        let mut elsewhere = std::pin::pin!(router.led_elsewhere(SHARD, node(1)));
+        let mut elsewhere = std::pin::pin!(router.wait_for_other_leader(SHARD, node(1)));
         assert_eq!(told(&mut elsewhere), None);
         router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
         assert_eq!(told(&mut elsewhere), None, "the old hint, told again");

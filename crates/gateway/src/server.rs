@@ -174,7 +174,7 @@ mod tests {
     }
 
     /// Sends `said` on a new connection and returns how long the connection stays open.
-    async fn open_for(said: &str) -> Duration {
+    async fn time_until_close_after_sending(said: &str) -> Duration {
         let (near, mut far) = duplex(1 << 10);
         let serving = serving(near);
         let began = Instant::now();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     /// Makes one call with this user agent and returns the time until the connection is closed.
-    async fn open_with(agent: &str) -> Duration {
+    async fn time_until_close_for_user_agent(agent: &str) -> Duration {
         let (near, far) = duplex(64 << 10);
         let serving = serving(near);
         let began = Instant::now();
@@ -204,7 +204,7 @@ mod tests {
     async fn old_connections_of_grpc_libraries_close_after_their_last_call() {
         let rows = [("grpc-go/1.85.0", ANSWERED_AFTER), ("tonic/0.14.9", 3 * ANSWERED_AFTER)];
         for (agent, expected) in rows {
-            assert_eq!(open_with(agent).await.as_secs(), expected.as_secs(), "{agent}");
+            assert_eq!(time_until_close_for_user_agent(agent).await.as_secs(), expected.as_secs(), "{agent}");
         }
     }
 
@@ -217,7 +217,7 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", ANSWERED_AFTER),
         ];
         for (said, expected) in rows {
-            assert_eq!(open_for(said).await.as_secs(), expected.as_secs(), "{said:?}");
+            assert_eq!(time_until_close_after_sending(said).await.as_secs(), expected.as_secs(), "{said:?}");
         }
     }
 }

@@ -60,7 +60,7 @@ pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: 
     }
     let (to_client, response_body) = wire::written();
     let (refuse, refused) = oneshot::channel();
-    let onward = caller.onward(headers).of_stream(core.jitter.number());
+    let onward = caller.onward(headers).with_stream_id(core.jitter.number());
     core.streams.spawn(serve(core.clone(), caller, onward, method, body, to_client, refuse));
     Reply::Pending(PendingStream { refused, body: response_body })
 }
@@ -82,7 +82,7 @@ async fn serve(
             let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
             ApiError::draining().retry_after(wait).into()
         }
-        () = caller.token_ended() => ApiError::token_expired().into(),
+        () = caller.wait_for_token_expiry() => ApiError::token_expired().into(),
         status = drive(&core, &caller, &onward, method, body, &to_client, (&mut refuse, &mut asked)) => status,
     };
     if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {
@@ -184,7 +184,8 @@ impl<'a> StreamCall<'a> {
     }
 
     async fn attempt(&self, host: ShardHost) -> Result<Opened, Failed> {
-        let request = self.onward.request(self.method.path, None, wire::single(prefixed(&self.request_now())));
+        let request =
+            self.onward.request(self.method.path, None, wire::single(prefixed(&self.request_for_next_attempt())));
         let (response, guard) = self.core.pool.call(&host.address, request).await?;
         let (head, body) = response.into_parts();
         match wire::status_of(&head.headers) {
@@ -194,7 +195,7 @@ impl<'a> StreamCall<'a> {
     }
 
     /// Returns the request, adjusted to resume after the last forwarded revision.
-    fn request_now(&self) -> Bytes {
+    fn request_for_next_attempt(&self) -> Bytes {
         match self.method.resume {
             _ if self.revision == 0 => self.request.message.clone(),
             Resume::AfterRevision => with_after_revision(&self.request.message, self.revision),
@@ -209,7 +210,7 @@ impl<'a> StreamCall<'a> {
     async fn report_disconnect(&self, caller: &Caller) {
         let StreamCall { core, onward, shard, request, .. } = self;
         let call = unary::Call { core, caller, path: REPORT_DISCONNECT, onward: (*onward).clone(), deadline: None };
-        if let Err(status) = call.to_shard(*shard, prefixed(&request.message)).await {
+        if let Err(status) = call.forward_read_to_shard(*shard, prefixed(&request.message)).await {
             tracing::debug!(code = ?status.code(), "disconnect of a consumer not reported; a crash will not count as an attempt");
         }
     }
@@ -221,7 +222,7 @@ impl<'a> StreamCall<'a> {
         retry_loop: &RetryLoop<'_>,
         to_client: &mpsc::Sender<Part>,
     ) -> (Taken, Stopped) {
-        let mut led_elsewhere = pin!(self.core.router.led_elsewhere(self.shard, opened.host.node));
+        let mut led_elsewhere = pin!(self.core.router.wait_for_other_leader(self.shard, opened.host.node));
         let mut deframer = Deframer::new(MAX_HOST_FRAME_BYTES);
         let mut taken = Taken::Nothing;
         loop {
@@ -237,7 +238,7 @@ impl<'a> StreamCall<'a> {
                 }
             };
             let runs = match read {
-                Read::Data(bytes) => match deframer.push_apart(bytes) {
+                Read::Data(bytes) => match deframer.push_without_copying(bytes) {
                     Ok(runs) => runs,
                     Err(_) => return (taken, Stopped::Lost(Failed::cut())),
                 },

@@ -72,13 +72,13 @@ impl<'a> Call<'a> {
     }
 
     /// Forwards to the room's shard. `request` is one framed message; `method` says whether it may be sent again.
-    pub async fn to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
-        let message = message_of(&request)?;
+    pub async fn forward_to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
+        let message = first_message_payload(&request)?;
         let resource = peek_field_1(message).map_err(ApiError::from)?.unwrap_or_default();
         let room = room_of(resource)?;
         let is_write = method.request_id_field.is_some();
         let is_known = method.request_id_field.is_none_or(|field| has_request_id(message, field))
-            && !method.at_most_once_field.is_some_and(|field| is_true(message, field));
+            && !method.at_most_once_field.is_some_and(|field| is_bool_field_true(message, field));
         let repeat = if is_known { Repeat::Idempotent } else { Repeat::NonIdempotent };
         let shard = shard_of(self.core, self.caller, &room).await?;
         let answer = self.forward_with_retries(shard, request.into_bytes(), repeat, is_write).await;
@@ -86,7 +86,7 @@ impl<'a> Call<'a> {
     }
 
     /// Forwards a read to a shard's leader, and retries it according to the rules in [`crate::retry`].
-    pub async fn to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
+    pub async fn forward_read_to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
         self.forward_with_retries(shard, request, Repeat::Idempotent, false).await
     }
 
@@ -105,7 +105,9 @@ impl<'a> Call<'a> {
         let mut in_doubt = false;
         loop {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
-            let failed = match self.within_deadline(self.attempt_while_led(shard, &host, request.clone(), repeat)).await
+            let failed = match self
+                .within_deadline(self.attempt_until_leader_changes(shard, &host, request.clone(), repeat))
+                .await
             {
                 None => return Err(late(repeat)),
                 Some(Ok(answer)) => {
@@ -130,7 +132,7 @@ impl<'a> Call<'a> {
 
     /// Makes one attempt. If the call is safe to resend, abandons the attempt when another host becomes leader, because
     /// the old leader may hang.
-    async fn attempt_while_led(
+    async fn attempt_until_leader_changes(
         &self,
         shard: ShardId,
         host: &ShardHost,
@@ -140,7 +142,7 @@ impl<'a> Call<'a> {
         tokio::select! {
             biased;
             answer = self.attempt(host, request) => answer,
-            (leader, term) = self.core.router.led_elsewhere(shard, host.node), if repeat == Repeat::Idempotent => {
+            (leader, term) = self.core.router.wait_for_other_leader(shard, host.node), if repeat == Repeat::Idempotent => {
                 Err(Failed::deposed(&leader, term))
             }
         }
@@ -223,7 +225,7 @@ pub fn room_of(resource: &str) -> Result<RoomName, Status> {
 /// map.
 pub async fn shard_of(core: &Core, caller: &Caller, room: &RoomName) -> Result<ShardId, Status> {
     if core.router.map().is_none() {
-        let _ = tokio::time::timeout(RETRY_TIMEOUT, core.router.newer_map(None)).await;
+        let _ = tokio::time::timeout(RETRY_TIMEOUT, core.router.wait_for_newer_map(None)).await;
     }
     core.router.shard_of(caller.project(), room).ok_or_else(|| ApiError::no_leader().into())
 }
@@ -261,7 +263,7 @@ fn disable_unsafe_retry(status: Status, repeat: Repeat) -> Status {
     if repeat == Repeat::NonIdempotent && may_have_happened { wire::without_retry(status) } else { status }
 }
 
-fn message_of(request: &Run) -> Result<&[u8], Status> {
+fn first_message_payload(request: &Run) -> Result<&[u8], Status> {
     let message = request.messages().next().ok_or_else(|| malformed("a unary call has one message"))?;
     Ok(request.payload(message))
 }
@@ -272,7 +274,7 @@ fn has_request_id(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(kind, value)| kind == WireType::LengthDelimited && value.len() > 1)
 }
 
-fn is_true(message: &[u8], field: u32) -> bool {
+fn is_bool_field_true(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(_, value)| value != [0])
 }
 

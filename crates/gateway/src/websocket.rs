@@ -36,7 +36,7 @@ use handshake::{Address, Refused};
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// True if the path is a WebSocket endpoint for editors.
-pub fn is_ours(path: &str) -> bool {
+pub fn is_editor_endpoint(path: &str) -> bool {
     handshake::protocol(path).is_some()
 }
 
@@ -57,7 +57,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         // The upgrade fails if the client disconnected before it received the handshake response.
         let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_TIMEOUT, upgrade).await else { return };
         let socket = socket::Socket::new(TokioIo::new(upgraded));
-        authority.keys_known().await;
+        authority.wait_for_token_keys().await;
         let ctx = SocketContext { core: serving, authority, headers: head.headers };
         match address {
             Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,
@@ -91,7 +91,7 @@ impl SocketContext {
         let name: RoomName = room.parse().map_err(|error| malformed("the room", &error))?;
         let path: DocumentPath = document.parse().map_err(|error| malformed("the document", &error))?;
         let caller = self.authority.admit_token(token).map_err(|error| Close::of(error.code, &error.message))?;
-        if !caller.claims.open_room(&name) || !caller.claims.may_open(&path) {
+        if !caller.claims.covers_room(&name) || !caller.claims.may_open(&path) {
             return Err(Close::new(Close::FORBIDDEN, "the token does not allow to open this document"));
         }
         let read_only = !caller.claims.may_edit(&path);

@@ -91,7 +91,7 @@ impl Onward {
     }
 
     /// Adds the stream id header, which is the same for every attempt of one client stream.
-    pub fn of_stream(mut self, number: u64) -> Self {
+    pub fn with_stream_id(mut self, number: u64) -> Self {
         let name = HeaderValue::try_from(format!("{number:016x}")).expect("digits are a header value");
         self.headers.insert(STREAM, name);
         self
@@ -107,7 +107,7 @@ impl Onward {
         let (name, claims) = self.signer.header();
         headers.insert(name, claims);
         if let Some(timeout) = timeout {
-            headers.insert(GRPC_TIMEOUT, timeout_value(timeout));
+            headers.insert(GRPC_TIMEOUT, format_grpc_timeout(timeout));
         }
         *request.headers_mut() = headers;
         request
@@ -149,7 +149,7 @@ pub fn timeout(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Formats a `grpc-timeout` value of at most eight digits: in milliseconds if that fits, otherwise in seconds.
-fn timeout_value(timeout: Duration) -> HeaderValue {
+fn format_grpc_timeout(timeout: Duration) -> HeaderValue {
     const MOST: u128 = 99_999_999;
     let text = match timeout.as_millis() {
         ms if ms <= MOST => format!("{ms}m"),
@@ -264,8 +264,8 @@ mod tests {
         for bad in ["", "m", "12", "123456789m", "-1S", "1x"] {
             assert_eq!(read(bad), None, "{bad}");
         }
-        assert_eq!(timeout_value(Duration::from_millis(1_500)), "1500m");
-        assert_eq!(timeout_value(Duration::from_secs(1_000_000)), "1000000S");
+        assert_eq!(format_grpc_timeout(Duration::from_millis(1_500)), "1500m");
+        assert_eq!(format_grpc_timeout(Duration::from_secs(1_000_000)), "1000000S");
     }
 
     #[test]

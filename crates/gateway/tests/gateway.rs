@@ -199,7 +199,7 @@ async fn superseded_session_stream_ends_and_is_not_reattached() {
     next(&mut stream).await;
     frames.send(frame(1)).await.unwrap();
     next(&mut stream).await;
-    edge.cluster.attach_elsewhere();
+    edge.cluster.supersede_all_session_streams();
     edge.cluster.lead(1);
     let status = end(&mut stream).await;
     assert_eq!((status.code(), reason_of(&status)), (Code::Aborted, Some(ErrorReason::Superseded)));
@@ -287,14 +287,14 @@ async fn unary_calls_reach_the_new_leader_after_a_leader_change() {
 async fn interrupted_write_is_retried_only_if_it_has_a_request_id() {
     let edge = Edge::start().await;
     let client = edge.client().await;
-    edge.cluster.cut_next_write();
+    edge.cluster.apply_next_write_but_lose_its_reply();
     let blind = in_time(client.send_items(send("blind"))).await;
     assert_eq!(reason(blind), Some(ErrorReason::OutcomeUnknown));
-    edge.cluster.cut_next_write();
+    edge.cluster.apply_next_write_but_lose_its_reply();
     let named = SendItemsRequest { request_id: "once".to_owned(), ..send("named") };
     edge.cluster.lead(0);
     assert_eq!(in_time(client.send_items(named)).await.unwrap().first_item, 2);
-    edge.cluster.cut_next_write();
+    edge.cluster.apply_next_write_but_lose_its_reply();
     let client = client.with_request_ids();
     assert_eq!(in_time(client.send_items(send("given an id"))).await.unwrap().first_item, 3);
     assert_eq!(edge.cluster.items(), ["blind", "named", "given an id"]);
@@ -304,7 +304,7 @@ async fn interrupted_write_is_retried_only_if_it_has_a_request_id() {
 async fn unknown_outcome_of_a_write_disables_grpc_retry() {
     let edge = Edge::start().await;
     let mut queues = QueueServiceClient::new(edge.channel().await);
-    edge.cluster.cut_next_write();
+    edge.cluster.apply_next_write_but_lose_its_reply();
     let status = in_time(queues.send_items(signed_request(send("blind")))).await.unwrap_err();
     assert_eq!(reason_of(&status), Some(ErrorReason::OutcomeUnknown));
     assert_eq!(status.metadata().get("grpc-retry-pushback-ms").unwrap(), "-1");

@@ -32,12 +32,12 @@ use crate::shard::{Shard, broken};
 
 pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
-pub use join::{ClientState, JoinedUpdate, MissingUpdates, join};
+pub use join::{ClientState, MissingUpdate, MissingUpdates, join};
 pub use lookup::open;
 pub use restore::restore;
 
 /// True when an update was pushed under this request id before.
-pub fn was_pushed(
+pub fn is_retried_push(
     shard: &Shard,
     claims: &Claims,
     request_id: &str,

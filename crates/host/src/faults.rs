@@ -16,7 +16,7 @@ pub fn room_not_found(name: &RoomName) -> Fault {
 }
 
 /// Logs and returns an internal error for an outcome that belongs to a different operation, which is a bug.
-pub fn other_outcome(operation: &'static str, outcome: &conclave_room::Outcome) -> Fault {
+pub fn unexpected_outcome(operation: &'static str, outcome: &conclave_room::Outcome) -> Fault {
     error!(operation, ?outcome, "an operation returned the outcome of a different operation");
     Fault::internal(operation)
 }

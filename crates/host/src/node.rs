@@ -45,7 +45,7 @@ use crate::node::admin::Admin;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::workers::{Blocking, Workers};
-use shards::{ReportedHostClocks, ShardKeeper};
+use shards::{ReplicaManager, ReportedHostClocks};
 
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
@@ -144,7 +144,7 @@ impl Host {
         });
         let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
 
-        let keeper = ShardKeeper {
+        let keeper = ReplicaManager {
             node,
             store,
             engine: engine.clone(),
@@ -157,7 +157,7 @@ impl Host {
             serving: serving.clone(),
             founding: Mutex::default(),
         };
-        keeper.open_recorded().await?;
+        keeper.open_recorded_replicas().await?;
         let following = keeper.follow(cluster.table(), keep.clone());
         let keeper = tasks.spawn(following);
         let reading = engine.clone();
@@ -171,7 +171,7 @@ impl Host {
         host.tasks.spawn(shards::publish_leaders(host.serving.clone(), advertise, led, host.keep.clone()));
         host.tasks.spawn(reclaim::run(reading.clone(), blocking, host.keep.clone()));
         host.tasks.spawn(scrub::run(reading, blocking, host.keep.clone()));
-        host.tasks.spawn(membership::keep_members(host.serving.clone(), host.keep.clone()));
+        host.tasks.spawn(membership::reconcile_shard_members(host.serving.clone(), host.keep.clone()));
         host.tasks.spawn(shards::activate_shards(host.serving.clone(), host.cluster.clone(), host.keep.clone()));
         Ok(host)
     }
@@ -267,7 +267,8 @@ impl Host {
     /// Serves peers, gateways and operators. `missing` holds the reason why the host is not ready, if any.
     fn spawn_server(&self, incoming: Incoming, raft: &Arc<RaftNode>, missing: watch::Receiver<Option<String>>) {
         let admin = Admin::clone(&self.admin);
-        let pages = readiness::add_page(metrics::add_page(Routes::default(), admin.clone()), missing);
+        let pages =
+            readiness::add_readiness_endpoint(metrics::add_metrics_endpoint(Routes::default(), admin.clone()), missing);
         // The peer, metadata and admin services share no concurrency limit with client traffic.
         let router = Server::builder()
             // The metrics and readiness endpoints are fetched over HTTP/1.

@@ -56,12 +56,12 @@ struct SessionLease {
 
 #[derive(Default)]
 struct Rooms {
-    rooms: HashMap<RoomUid, NamedRoom>,
+    rooms: HashMap<RoomUid, RoomPresenceEntry>,
     /// The time at which each room next has work due.
     deadlines: BTreeSet<(Timestamp, RoomUid)>,
 }
 
-struct NamedRoom {
+struct RoomPresenceEntry {
     name: RoomName,
     presence: RoomPresence,
     /// Time at which this room next has work to do, as recorded in `deadlines`.
@@ -107,7 +107,7 @@ impl Presence {
         let uid = requests::uid("uid", &request.uid)?;
         let now = self.time.stamp();
         let detach = |presence: &mut RoomPresence| presence.detach(now, &name, &claims.participant, uid, session);
-        self.change_known(room, detach)
+        self.update_room_if_present(room, detach)
             .unwrap_or(Err(room::NotAttached))
             .map_err(|_| Fault::participant_not_found(name.as_str()))?;
         Ok(v1::DetachParticipantResponse {})
@@ -189,7 +189,7 @@ impl Presence {
     /// time is read only if the last renewal is not very recent.
     pub fn renew(&self, session: SessionId) {
         if let Some(held) = self.sessions.read().get(&session) {
-            held.lease.renew_coarsely(self.time.steady(), || self.time.stamp());
+            held.lease.renew_unless_recently_renewed(self.time.steady(), || self.time.stamp());
         }
     }
 
@@ -197,20 +197,20 @@ impl Presence {
     pub fn session_left(&self, session: SessionId) {
         let Some(room) = self.sessions.read().get(&session).map(|held| held.room) else { return };
         let now = self.time.stamp();
-        self.change_known(room, |presence| presence.session_left(now, session));
+        self.update_room_if_present(room, |presence| presence.session_left(now, session));
     }
 
     /// Drops the participants of a deleted room without notifying watchers.
     pub fn forget_room(&self, room: RoomUid) {
         let mut rooms = self.rooms.lock();
-        if let Some(NamedRoom { next: Some(next), .. }) = rooms.rooms.remove(&room) {
+        if let Some(RoomPresenceEntry { next: Some(next), .. }) = rooms.rooms.remove(&room) {
             rooms.deadlines.remove(&(next, room));
         }
         self.sessions.write().retain(|_, held| held.room != room);
     }
 
     /// Expires leases and publishes changes that are due. Returns the next deadline.
-    fn publish_due(&self, hub: &Hub) -> Option<Timestamp> {
+    fn expire_leases_and_publish_changes(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         loop {
             let (room, name, changes) = {
@@ -235,14 +235,14 @@ impl Presence {
     /// Runs `work` on a room's presence state, creating the state if needed.
     fn change<T>(&self, room: RoomUid, name: &RoomName, work: impl FnOnce(&mut RoomPresence) -> T) -> T {
         let mut rooms = self.rooms.lock();
-        let named = || NamedRoom { name: name.clone(), presence: RoomPresence::default(), next: None };
+        let named = || RoomPresenceEntry { name: name.clone(), presence: RoomPresence::default(), next: None };
         let done = work(&mut rooms.rooms.entry(room).or_insert_with(named).presence);
         self.reschedule_and_wake(&mut rooms, room);
         done
     }
 
     /// Runs `work` on a room's presence state, if the room has one.
-    fn change_known<T>(&self, room: RoomUid, work: impl FnOnce(&mut RoomPresence) -> T) -> Option<T> {
+    fn update_room_if_present<T>(&self, room: RoomUid, work: impl FnOnce(&mut RoomPresence) -> T) -> Option<T> {
         let mut rooms = self.rooms.lock();
         let done = work(&mut rooms.rooms.get_mut(&room)?.presence);
         self.reschedule_and_wake(&mut rooms, room);
@@ -250,7 +250,7 @@ impl Presence {
     }
 
     /// Reads a room's presence state, or returns the default if it has none. Expiry is left to the background task.
-    fn look<T: Default>(&self, room: RoomUid, now: Timestamp, read: impl FnOnce(&NamedRoom) -> T) -> T {
+    fn look<T: Default>(&self, room: RoomUid, now: Timestamp, read: impl FnOnce(&RoomPresenceEntry) -> T) -> T {
         let rooms = self.rooms.lock();
         if rooms.deadlines.first().is_some_and(|(at, _)| *at <= now) {
             self.due.notify_one();
@@ -269,7 +269,7 @@ impl Presence {
     /// Updates the session lease map and the room's next deadline after a change to the room.
     fn reschedule(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
         let Some(named) = rooms.rooms.get_mut(&room) else { return };
-        let (departed, arrived) = named.presence.take_moved();
+        let (departed, arrived) = named.presence.take_session_lease_changes();
         if !departed.is_empty() || !arrived.is_empty() {
             let mut sessions = self.sessions.write();
             for session in departed {
@@ -282,7 +282,7 @@ impl Presence {
         if let Some(next) = named.next.take() {
             rooms.deadlines.remove(&(next, room));
         }
-        if named.presence.is_forgettable(now) {
+        if named.presence.can_be_dropped(now) {
             rooms.rooms.remove(&room);
             return;
         }
@@ -293,7 +293,7 @@ impl Presence {
     /// Removes expired participants and publishes changes until this future is dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
-            let next = self.publish_due(hub);
+            let next = self.expire_leases_and_publish_changes(hub);
             let reached = async {
                 match next {
                     Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,

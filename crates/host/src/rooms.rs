@@ -23,7 +23,7 @@ pub async fn get_room(
     room_name: &RoomName,
     request: v1::GetRoomRequest,
 ) -> Result<v1::GetRoomResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let record = shard.room(uid)?.ok_or_else(|| faults::room_not_found(room_name))?;
     let revision = record.revision.0;
     Ok(v1::GetRoomResponse { room: Some(room(&record)), revision })

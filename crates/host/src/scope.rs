@@ -21,14 +21,14 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::RoomsRead, _) => need(claims.may_read_rooms(), "rooms.read"),
         (Scope::RoomsWrite, _) => need(claims.may_write_rooms(), "rooms.write"),
         (Scope::RoomsList, _) => need(claims.may_list_rooms(), "rooms.list"),
-        (Scope::QueuesSend, Resource::Queue(queue)) => queue_send(claims, queue),
-        (Scope::QueuesReceive, Resource::Queue(queue)) => queue_receive(claims, queue),
-        (Scope::QueuesList, _) => queue_list(claims),
-        (Scope::MessagingBroadcast, _) => messaging_broadcast(claims),
-        (Scope::MessagingRead, _) => messaging_read(claims),
-        (Scope::MessagingList, _) => participants_list(claims),
-        (Scope::SyncRead, Resource::Document(path)) => document_open(claims, path),
-        (Scope::SyncWrite, Resource::Document(path)) => document_edit(claims, path),
+        (Scope::QueuesSend, Resource::Queue(queue)) => check_may_send_to_queue(claims, queue),
+        (Scope::QueuesReceive, Resource::Queue(queue)) => check_may_receive_from_queue(claims, queue),
+        (Scope::QueuesList, _) => check_may_list_queues(claims),
+        (Scope::MessagingBroadcast, _) => check_may_broadcast(claims),
+        (Scope::MessagingRead, _) => check_may_read_messages(claims),
+        (Scope::MessagingList, _) => check_may_list_participants(claims),
+        (Scope::SyncRead, Resource::Document(path)) => check_may_open_document(claims, path),
+        (Scope::SyncWrite, Resource::Document(path)) => check_may_edit_document(claims, path),
         (Scope::QueuesSend | Scope::QueuesReceive | Scope::SyncRead | Scope::SyncWrite | Scope::Unspecified, _) => {
             Err(Fault::internal("a method whose scope does not fit its resource"))
         }
@@ -44,47 +44,47 @@ pub fn check_before_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     }
 }
 
-pub fn in_room(claims: &Claims, room: &RoomName) -> Result<(), Fault> {
-    need(claims.open_room(room), "a grant for this room")
+pub fn check_room_access(claims: &Claims, room: &RoomName) -> Result<(), Fault> {
+    need(claims.covers_room(room), "a grant for this room")
 }
 
-pub fn queue_send(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
+pub fn check_may_send_to_queue(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
     need(claims.may_send(queue), "queues.send")
 }
 
-pub fn queue_receive(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
+pub fn check_may_receive_from_queue(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
     need(claims.may_receive(queue), "queues.receive")
 }
 
-pub fn queue_list(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_list_queues(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_list_queues(), "queues.list")
 }
 
-pub fn messaging_broadcast(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_broadcast(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_broadcast(), "messaging.broadcast")
 }
 
-pub fn messaging_send(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_send_message(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_send_messages(), "messaging.send")
 }
 
-pub fn messaging_read(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_read_messages(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_messages(), "messaging.read")
 }
 
-pub fn participants_list(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_list_participants(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_list_participants(), "messaging.list")
 }
 
-pub fn documents(claims: &Claims) -> Result<(), Fault> {
+pub fn check_may_open_any_document(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_open_any_document(), "sync")
 }
 
-pub fn document_open(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
+pub fn check_may_open_document(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
     need(claims.may_open(path), "sync")
 }
 
-pub fn document_edit(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
+pub fn check_may_edit_document(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
     need(claims.may_edit(path), "sync, not read-only")
 }
 

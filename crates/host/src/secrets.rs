@@ -34,7 +34,7 @@ impl Secrets {
 
     /// Generates the id of a new session that replaces one that the host does not know. The new id keeps the old id's
     /// prefix; see [`line()`].
-    pub fn next_session(&self, before: SessionId) -> Result<SessionId, Fault> {
+    pub fn new_replacement_session_id(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session()?;
         next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);
         Ok(next)
@@ -57,7 +57,7 @@ mod tests {
     fn replacement_session_has_a_new_id_with_the_same_prefix() {
         let secrets = Secrets::new([7; 32]);
         let first = secrets.new_session().expect("randomness");
-        let next = secrets.next_session(first).expect("randomness");
+        let next = secrets.new_replacement_session_id(first).expect("randomness");
         assert_ne!(next, first);
         assert_eq!(line(next), line(first));
         assert_ne!(line(secrets.new_session().expect("randomness")), line(first));

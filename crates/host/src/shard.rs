@@ -29,13 +29,13 @@ use tracing::{error, info, warn};
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::faults::{self, Fault};
-use crate::queues::counts::QueueFigures;
+use crate::queues::counts::ShardQueueMetrics;
 use crate::shard::leadership::{LeaderDependencies, LeaderState};
-use crate::shard::level::AgreedLevel;
+use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::machine::{MachineSignals, ShardMachine};
 use crate::shard::proposer::ProposalFailure;
 use crate::shard::tables::{EngineTables, SnapshotTables};
-use crate::shard::time::{ShardTime, VoterClocks, skewed_ms};
+use crate::shard::time::{ShardTime, VoterClocks, clock_skew_beyond_tolerance_ms};
 use crate::shard::write_throttle::WriteThrottle;
 use crate::workers::Workers;
 
@@ -54,7 +54,7 @@ pub struct Shard {
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
-    level: AgreedLevel,
+    level: ClusterFeatureLevel,
     signals: Arc<MachineSignals>,
     leadership_changed: watch::Sender<()>,
     tasks: TaskTracker,
@@ -67,19 +67,19 @@ pub struct ShardBuilder {
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
-    level: AgreedLevel,
+    level: ClusterFeatureLevel,
     leadership_changed: watch::Sender<()>,
 }
 
 impl ShardBuilder {
     /// Creates the builder. `leadership_changed` is notified whenever this replica gains or loses leadership.
     pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
-        let (signals, level) = (Arc::default(), AgreedLevel::default());
+        let (signals, level) = (Arc::default(), ClusterFeatureLevel::default());
         ShardBuilder { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
     }
 
     /// Sets the cluster's feature level, which limits proposals to those that all hosts understand.
-    pub fn with_level(self, level: AgreedLevel) -> Self {
+    pub fn with_level(self, level: ClusterFeatureLevel) -> Self {
         ShardBuilder { level, ..self }
     }
 
@@ -171,14 +171,14 @@ impl Shard {
     }
 
     /// Returns the shard's queue metrics: item counts from its time as leader, and current receivers.
-    pub fn queue_figures(&self) -> QueueFigures {
+    pub fn queue_metrics(&self) -> ShardQueueMetrics {
         let takers = self.signals.leading.read().as_deref().map(LeaderState::takers);
         // Read the shard's item counts, which are one stored record. A read error is ignored here; requests that need
         // the table will report it.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
-        QueueFigures { shard: self.id.0.into(), tally, takers, backlog }
+        ShardQueueMetrics { shard: self.id.0.into(), tally, takers, backlog }
     }
 
     /// Returns the leader state, or an error that redirects the caller to the leader.
@@ -221,7 +221,7 @@ impl Shard {
     }
 
     /// Waits until a read can meet the requested consistency. Even a stale read requires this replica to be the leader.
-    pub async fn ready_to_read(&self, consistency: i32) -> Result<(), Fault> {
+    pub async fn wait_for_read_consistency(&self, consistency: i32) -> Result<(), Fault> {
         match Consistency::try_from(consistency) {
             Ok(Consistency::Stale) => self.leading().map(drop),
             Ok(Consistency::Unspecified | Consistency::Linearizable) => self.read_barrier().await,
@@ -232,14 +232,19 @@ impl Shard {
     /// Finds a room by name. Confirms leadership with a read barrier before it reports "not found", because a deposed
     /// leader may not know the newest rooms.
     pub async fn find_room(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<RoomUid, Fault> {
-        if let Some(room) = self.look_up(slot, project, name)? {
+        if let Some(room) = self.read_room_uid_by_name(slot, project, name)? {
             return Ok(room);
         }
         self.read_barrier().await?;
-        self.look_up(slot, project, name)?.ok_or_else(|| faults::room_not_found(name))
+        self.read_room_uid_by_name(slot, project, name)?.ok_or_else(|| faults::room_not_found(name))
     }
 
-    fn look_up(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<Option<RoomUid>, Fault> {
+    fn read_room_uid_by_name(
+        &self,
+        slot: Slot,
+        project: &ProjectId,
+        name: &RoomName,
+    ) -> Result<Option<RoomUid>, Fault> {
         conclave_room::read::find_room(&self.tables(), self.group_id(), slot, project, name).map_err(broken)
     }
 
@@ -289,7 +294,9 @@ impl Shard {
     async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
         // Ignore a read error here; `begin` logs it.
         let applied = self.applied_clock().unwrap_or_default();
-        let Some(skewed_ms) = skewed_ms(applied, clock, &*voters(&self.group)) else { return false };
+        let Some(skewed_ms) = clock_skew_beyond_tolerance_ms(applied, clock, &*voters(&self.group)) else {
+            return false;
+        };
         warn!(shard = self.id.0, skewed_ms, "this node's wall clock is far from its peers'; transferring leadership");
         self.group.transfer_leader().await.is_ok()
     }

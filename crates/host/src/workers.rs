@@ -78,7 +78,7 @@ impl Workers {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Fault> {
         let places = if bytes > LARGE_BYTES { self.cores } else { 1 };
-        run(&self.loads, places, self.blocking, || conclave_document::with_stack(work)).await
+        run(&self.loads, places, self.blocking, || conclave_document::with_large_stack(work)).await
     }
 }
 

@@ -55,7 +55,7 @@ fn endpoint(address: &str) -> Endpoint {
     Endpoint::from_shared(format!("http://{address}")).expect("an address")
 }
 
-async fn is_served(channel: Channel) -> bool {
+async fn passes_health_check(channel: Channel) -> bool {
     let answer = HealthClient::new(channel).check(HealthCheckRequest::default()).await;
     answer.is_ok_and(|answer| answer.into_inner().status() == ServingStatus::Serving)
 }
@@ -66,8 +66,8 @@ async fn grpc_call_works_over_tcp() {
     let address = listener.local_addr().expect("an address").to_string();
     serve(Incoming::from(listener));
     let channel = Network::System.connect(&endpoint(&address)).await.expect("somebody listens");
-    assert!(is_served(channel).await);
-    assert!(is_served(Network::System.connect_lazy(&endpoint(&address))).await);
+    assert!(passes_health_check(channel).await);
+    assert!(passes_health_check(Network::System.connect_lazy(&endpoint(&address))).await);
 }
 
 #[tokio::test]
@@ -75,8 +75,8 @@ async fn grpc_call_works_over_a_custom_network() {
     let (network, incoming) = pipes("host-0:7400");
     serve(incoming);
     let channel = network.connect(&endpoint("host-0:7400")).await.expect("somebody listens");
-    assert!(is_served(channel).await);
-    assert!(is_served(network.connect_lazy(&endpoint("host-0:7400"))).await);
+    assert!(passes_health_check(channel).await);
+    assert!(passes_health_check(network.connect_lazy(&endpoint("host-0:7400"))).await);
 }
 
 #[tokio::test]

@@ -103,9 +103,9 @@ pub enum PlanError {
 
 /// Plans the placement of all shards. The result is stable: planning again from it moves nothing.
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
-    let mut plan = plan_from(input)?;
+    let mut plan = plan_once(input)?;
     for _ in 0..MAX_IMPROVEMENTS {
-        let next = plan_from(&PlanInput { current: plan.resulting_placement(), ..input.clone() })?;
+        let next = plan_once(&PlanInput { current: plan.resulting_placement(), ..input.clone() })?;
         if next == plan {
             break;
         }
@@ -114,7 +114,7 @@ pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     Ok(plan)
 }
 
-fn plan_from(input: &PlanInput) -> Result<Plan, PlanError> {
+fn plan_once(input: &PlanInput) -> Result<Plan, PlanError> {
     if !is_shard_count(input.shard_count) {
         return Err(PlanError::ShardCount(input.shard_count));
     }
@@ -193,7 +193,7 @@ impl<'a> Planner<'a> {
     /// The nodes of each shard, the most preferred first.
     fn replicas(&self) -> Vec<Vec<usize>> {
         let mut assignment = Assignment::new(self.order.len(), self.replica_bounds());
-        self.keep_current(&mut assignment);
+        self.keep_current_replicas(&mut assignment);
         self.fill(&mut assignment, Zones::Spread);
         self.fill(&mut assignment, Zones::Any);
         self.fill_regardless_of_load(&mut assignment);
@@ -225,14 +225,15 @@ impl<'a> Planner<'a> {
     /// Keeps replicas on their current nodes where possible. Handles every shard's first choice of node, then every
     /// shard's second choice, and so on. A node that reaches its load bound therefore gives up the shards that rank it
     /// lowest.
-    fn keep_current(&self, assignment: &mut Assignment) {
+    fn keep_current_replicas(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
             for (shard, nodes) in self.current.iter().enumerate() {
                 let Some(&node) = nodes.get(rank) else { continue };
                 let wanted = assignment.nodes(shard).len() < self.replication;
                 let draining = !self.is_up(node);
-                let fits = assignment.has_capacity(node) && self.zone_allows(assignment.nodes(shard), None, node);
+                let fits = assignment.has_capacity(node)
+                    && self.zone_has_room_for_replica(assignment.nodes(shard), None, node);
                 if wanted && (draining || fits) {
                     assignment.add(shard, node);
                 }
@@ -248,7 +249,7 @@ impl<'a> Planner<'a> {
             // without the zone constraint.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
-                Zones::Spread => self.zone_allows(nodes, given_up, *node),
+                Zones::Spread => self.zone_has_room_for_replica(nodes, given_up, *node),
                 Zones::Any => true,
             };
             preferred.filter(|node| !nodes.contains(node)).filter(allowed).collect()
@@ -270,7 +271,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn zone_allows(&self, nodes: &[usize], given_up: Option<usize>, node: usize) -> bool {
+    fn zone_has_room_for_replica(&self, nodes: &[usize], given_up: Option<usize>, node: usize) -> bool {
         let zone = &self.nodes[node].zone;
         let there = nodes.iter().filter(|other| Some(**other) != given_up && self.nodes[**other].zone == *zone).count();
         there < self.zone_limit

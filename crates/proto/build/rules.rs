@@ -59,7 +59,7 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
     let with_role = |role: &str| {
         request.fields().find(|field| {
             let number = field.options().get_extension(&role_option).as_enum_number();
-            value_name(&role_option.kind(), number).is_some_and(|name| name == role)
+            enum_value_name(&role_option.kind(), number).is_some_and(|name| name == role)
         })
     };
     let method = Method {
@@ -137,10 +137,10 @@ fn field_of_type(pool: &DescriptorPool, frame: &str, message: &MessageDescriptor
 /// Returns the name of an enum field's value, without the prefix that repeats the field's name.
 fn enum_field(rules: &DynamicMessage, field: &str) -> String {
     let name = rules.fields().find(|(found, _)| found.name() == field);
-    let name = name.and_then(|(field, value)| value_name(&field.kind(), value.as_enum_number()));
+    let name = name.and_then(|(field, value)| enum_value_name(&field.kind(), value.as_enum_number()));
     name.map_or("UNSPECIFIED".to_owned(), |name| name[field.len() + 1..].to_owned())
 }
 
-fn value_name(kind: &Kind, number: Option<i32>) -> Option<String> {
+fn enum_value_name(kind: &Kind, number: Option<i32>) -> Option<String> {
     Some(kind.as_enum()?.get_value(number?)?.name().to_owned())
 }

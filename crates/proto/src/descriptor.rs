@@ -124,16 +124,16 @@ fn field_1_of_every_request_is_its_resource() {
         if ["Connect", "GetLimits"].contains(&method.name()) {
             continue;
         }
-        assert_field_1(message, &["name", "parent"]);
+        assert_field_1_is_a_string_named(message, &["name", "parent"]);
         seen += 1;
     }
     assert!(seen >= 10);
     let all = files.iter().flat_map(messages);
     let (_, _, hello) = all.into_iter().find(|(name, ..)| name == ".Hello").expect("Hello is in the package");
-    assert_field_1(hello, &["room"]);
+    assert_field_1_is_a_string_named(hello, &["room"]);
 }
 
-fn assert_field_1(message: &DescriptorProto, names: &[&str]) {
+fn assert_field_1_is_a_string_named(message: &DescriptorProto, names: &[&str]) {
     let first = message.field.iter().find(|field| field.number() == 1).expect("a request has a field 1");
     assert!(names.contains(&first.name()), "{}: field 1 is {}", message.name(), first.name());
     assert_eq!((first.r#type(), first.label()), (Type::String, Label::Optional), "{}", message.name());

@@ -200,7 +200,7 @@ mod tests {
         ]
     }
 
-    fn field_and_bytes(body: &client_frame::Body) -> (u32, Vec<u8>) {
+    fn body_field_number_and_bytes(body: &client_frame::Body) -> (u32, Vec<u8>) {
         match body {
             client_frame::Body::Hello(hello) => (body::HELLO, hello.encode_to_vec()),
             client_frame::Body::Ping(ping) => (body::PING, ping.encode_to_vec()),
@@ -311,7 +311,7 @@ mod tests {
             let seen = ClientEnvelope::peek(&frame).expect("a frame");
             prop_assert_eq!([seen.sequence, seen.acknowledged, seen.subscription], numbers);
             let body = seen.body.map(|body| (body.field, body.message.to_vec()));
-            prop_assert_eq!(body, sent.as_ref().map(field_and_bytes));
+            prop_assert_eq!(body, sent.as_ref().map(body_field_number_and_bytes));
             if let Some(client_frame::Body::Hello(hello)) = sent {
                 let room = peek_field_1(seen.hello().expect("hello")).expect("text").unwrap_or_default();
                 prop_assert_eq!(room, hello.room);

@@ -141,14 +141,14 @@ fn encoded(
         + bytes_len(PARTICIPANT, participant.as_bytes())
         + message_len(kind.field, kind.len);
     let mut bytes = Vec::with_capacity(message_len(EVENTS, event_len));
-    put_head(&mut bytes, EVENTS, event_len);
+    put_key_and_length(&mut bytes, EVENTS, event_len);
     put_uint(&mut bytes, REVISION, revision);
     if let Some(time) = time {
-        put_head(&mut bytes, TIME, time.encoded_len());
+        put_key_and_length(&mut bytes, TIME, time.encoded_len());
         time.encode_raw(&mut bytes);
     }
     put_bytes(&mut bytes, PARTICIPANT, participant.as_bytes());
-    put_head(&mut bytes, kind.field, kind.len);
+    put_key_and_length(&mut bytes, kind.field, kind.len);
     content(&mut bytes);
     debug_assert_eq!(bytes.len(), bytes.capacity(), "the lengths are those of what is put");
     EncodedEvent(bytes.into())
@@ -169,14 +169,14 @@ fn uint_len(field: u32, value: u64) -> usize {
     if value == 0 { 0 } else { key_len(field) + encoded_len_varint(value) }
 }
 
-fn put_head(out: &mut Vec<u8>, field: u32, len: usize) {
+fn put_key_and_length(out: &mut Vec<u8>, field: u32, len: usize) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(len as u64, out);
 }
 
 fn put_bytes(out: &mut Vec<u8>, field: u32, value: &[u8]) {
     if !value.is_empty() {
-        put_head(out, field, value.len());
+        put_key_and_length(out, field, value.len());
         out.extend_from_slice(value);
     }
 }

@@ -1,6 +1,6 @@
 //! Checks incoming queue items against their limits and produces the bytes to store.
 //!
-//! An item is stored as an encoded `NewItem`. Items without options keep the sender's own bytes ([`PlainSend`]); all
+//! An item is stored as an encoded `NewItem`. Items without options keep the sender's own bytes ([`SendWithoutOptions`]); all
 //! others are decoded and encoded again.
 
 use bytes::Bytes;
@@ -20,7 +20,7 @@ pub const MAX_HEADERS_BYTES: usize = 16 << 10;
 
 /// A `SendItemsRequest` whose items have no options and are within their limits, which is the common case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlainSend {
+pub struct SendWithoutOptions {
     /// The queue's resource name: valid UTF-8, but not parsed yet.
     pub parent: Bytes,
     /// 1 to 128 encoded `NewItem`s, as slices of the frame.
@@ -29,17 +29,17 @@ pub struct PlainSend {
     pub create: bool,
 }
 
-impl PlainSend {
+impl SendWithoutOptions {
     /// Reads a frame's request without decoding it. Returns `None` if it needs full decoding, because it has options or
     /// is invalid.
-    pub fn read(frame: &Bytes, request: &[u8]) -> Option<PlainSend> {
-        let mut send = PlainSend { parent: Bytes::new(), items: Vec::with_capacity(1), create: true };
+    pub fn read(frame: &Bytes, request: &[u8]) -> Option<SendWithoutOptions> {
+        let mut send = SendWithoutOptions { parent: Bytes::new(), items: Vec::with_capacity(1), create: true };
         for field in Fields::of(request) {
             match field.ok()? {
                 (1, value) => send.parent = frame.slice_ref(value.text().ok()?.as_bytes()),
                 (2, value) if send.items.len() < MAX_BATCH_ITEMS => {
                     let item = value.bytes().ok()?;
-                    send.items.push(is_plain(item).then(|| frame.slice_ref(item))?);
+                    send.items.push(is_item_without_options(item).then(|| frame.slice_ref(item))?);
                 }
                 (3, value) => send.create = value.flag().ok()?,
                 _ => return None,
@@ -52,7 +52,7 @@ impl PlainSend {
 /// True if an item has only a body and optionally a non-JSON content type, and is within the size limit. The limit is
 /// checked against the whole encoding, not just the body. Otherwise a sender could repeat the body field, and every
 /// copy would be stored.
-fn is_plain(item: &[u8]) -> bool {
+fn is_item_without_options(item: &[u8]) -> bool {
     let has_room = item.len() <= MAX_ITEM_BYTES;
     has_room
         && Fields::of(item).all(|field| match field {
@@ -67,7 +67,7 @@ fn is_plain(item: &[u8]) -> bool {
 
 /// Checks decoded items against their limits and encodes each again, which copies its body once.
 pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
-    check_count(items.len())?;
+    check_item_count(items.len())?;
     let encode = |(index, item): (usize, &v1::NewItem)| {
         let bytes = Bytes::from(item.encode_to_vec());
         check_item(&bytes, index).map(|()| bytes)
@@ -80,7 +80,7 @@ pub fn check_request_id(request_id: &str) -> Result<(), ApiError> {
     at_most("request_id", MAX_REQUEST_ID_BYTES, request_id.len())
 }
 
-fn check_count(count: usize) -> Result<(), ApiError> {
+fn check_item_count(count: usize) -> Result<(), ApiError> {
     if count == 0 {
         return Err(ApiError::field_invalid("items", "must not be empty"));
     }
@@ -156,11 +156,11 @@ mod tests {
         v1::NewItem { body: body.into(), content_type: "text/plain".into(), ..Default::default() }
     }
 
-    fn read(items: Vec<v1::NewItem>) -> Option<PlainSend> {
+    fn read(items: Vec<v1::NewItem>) -> Option<SendWithoutOptions> {
         let parent = "rooms/a/queues/b".into();
         let request = v1::SendItemsRequest { parent, items, create: Some(false), ..Default::default() };
         let frame = Bytes::from(request.encode_to_vec());
-        let send = PlainSend::read(&frame, &frame);
+        let send = SendWithoutOptions::read(&frame, &frame);
         assert!(send.iter().flat_map(|send| &send.items).all(|item| frame.as_ptr_range().contains(&item.as_ptr())));
         send
     }
@@ -178,7 +178,7 @@ mod tests {
         #[test]
         fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
-            if let Some(send) = PlainSend::read(&bytes, &bytes) {
+            if let Some(send) = SendWithoutOptions::read(&bytes, &bytes) {
                 let request = v1::SendItemsRequest::decode(bytes).expect("a request");
                 prop_assert_eq!(send.items.len(), request.items.len());
                 prop_assert_eq!(&send.parent[..], request.parent.as_bytes());
@@ -206,7 +206,7 @@ mod tests {
         // An item that repeats its body field must not take the fast path if the two bodies together exceed the limit.
         // Generated code keeps only the last body, but the fast path would store both.
         let half = item(vec![0; MAX_ITEM_BYTES / 2 + 1]).encode_to_vec();
-        assert!(is_plain(&half) && !is_plain(&[&half[..], &half].concat()));
+        assert!(is_item_without_options(&half) && !is_item_without_options(&[&half[..], &half].concat()));
     }
 
     fn refusal(items: Vec<v1::NewItem>) -> (ErrorReason, BTreeMap<&'static str, String>) {

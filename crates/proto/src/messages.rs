@@ -77,7 +77,7 @@ pub fn encode_message(message: &v1::NewMessage) -> Result<Bytes, ApiError> {
 }
 
 /// Like [`encode_message`], but fails if the request's message field is absent.
-pub fn encode_given_message(message: Option<&v1::NewMessage>) -> Result<Bytes, ApiError> {
+pub fn encode_required_message(message: Option<&v1::NewMessage>) -> Result<Bytes, ApiError> {
     encode_message(message.ok_or_else(missing)?)
 }
 
@@ -210,7 +210,7 @@ mod tests {
             ReceivedEphemeral::read(&nobody).map_err(|error| error.metadata["field"].clone()),
             Err("message".into())
         );
-        assert_eq!(encode_given_message(None).map_err(|error| error.reason), Err(ErrorReason::FieldInvalid));
+        assert_eq!(encode_required_message(None).map_err(|error| error.reason), Err(ErrorReason::FieldInvalid));
     }
 
     #[test]

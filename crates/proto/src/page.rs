@@ -22,7 +22,7 @@ impl RoomsPage {
     pub const FIRST: RoomsPage = RoomsPage { shard: ShardId(0), after: None };
 
     /// Reads a request's page token; empty is the first page.
-    pub fn of_token(token: &str) -> Result<RoomsPage, ApiError> {
+    pub fn from_page_token(token: &str) -> Result<RoomsPage, ApiError> {
         match token {
             "" => Ok(RoomsPage::FIRST),
             token => {
@@ -64,14 +64,14 @@ mod tests {
     fn page_tokens_round_trip_through_text() {
         let inside = RoomsPage { shard: ShardId(7), after: Some((Slot(901), "my-room".parse().expect("valid"))) };
         for page in [RoomsPage::FIRST, inside] {
-            assert_eq!(RoomsPage::of_token(&page.to_string()), Ok(page));
+            assert_eq!(RoomsPage::from_page_token(&page.to_string()), Ok(page));
         }
     }
 
     #[test]
     fn malformed_page_tokens_are_rejected() {
         for token in ["x", "1.2", "1.x.room", "1.2.BAD", "99999", "-1"] {
-            assert!(RoomsPage::of_token(token).is_err(), "{token}");
+            assert!(RoomsPage::from_page_token(token).is_err(), "{token}");
         }
     }
 }

@@ -9,7 +9,7 @@ use prost::{DecodeError, Message};
 
 use crate::codec::FromMessage;
 use crate::envelope::body::SEND_ITEMS;
-use crate::items::PlainSend;
+use crate::items::SendWithoutOptions;
 use crate::v1::{ClientFrame, client_frame};
 use crate::wire::Fields;
 
@@ -28,23 +28,25 @@ pub struct ReceivedFrame {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReceivedBody {
-    PlainSend(PlainSend),
+    SendWithoutOptions(SendWithoutOptions),
     Asked(Box<client_frame::Body>),
 }
 
 impl ReceivedFrame {
     /// Parses a frame that only sends items without options; `None` for any other frame.
-    fn plain_send(frame: &Bytes) -> Option<ReceivedFrame> {
+    fn parse_send_without_options(frame: &Bytes) -> Option<ReceivedFrame> {
         let (mut sequence, mut acknowledged, mut send) = (0, 0, None);
         for field in Fields::of(frame) {
             match field.ok()? {
                 (1, value) => sequence = value.uint().ok()?,
                 (2, value) => acknowledged = value.uint().ok()?,
-                (SEND_ITEMS, value) if send.is_none() => send = Some(PlainSend::read(frame, value.bytes().ok()?)?),
+                (SEND_ITEMS, value) if send.is_none() => {
+                    send = Some(SendWithoutOptions::read(frame, value.bytes().ok()?)?)
+                }
                 _ => return None,
             }
         }
-        let body = Some(ReceivedBody::PlainSend(send?));
+        let body = Some(ReceivedBody::SendWithoutOptions(send?));
         Some(ReceivedFrame { sequence, acknowledged, subscription: 0, body, bytes: frame.len() })
     }
 }
@@ -52,7 +54,7 @@ impl ReceivedFrame {
 impl FromMessage for ReceivedFrame {
     fn from_message(mut message: impl Buf) -> Result<Self, DecodeError> {
         let frame = message.copy_to_bytes(message.remaining());
-        if let Some(send) = ReceivedFrame::plain_send(&frame) {
+        if let Some(send) = ReceivedFrame::parse_send_without_options(&frame) {
             return Ok(send);
         }
         let bytes = frame.len();
@@ -84,7 +86,7 @@ mod tests {
         let request =
             SendItemsRequest { parent: "rooms/a/queues/b".into(), items: vec![item; 2], ..Default::default() };
         let plain = received(&frame_of(request.clone()));
-        let Some(ReceivedBody::PlainSend(send)) = plain.body else { panic!("{plain:?}") };
+        let Some(ReceivedBody::SendWithoutOptions(send)) = plain.body else { panic!("{plain:?}") };
         assert_eq!((plain.sequence, plain.acknowledged, send.items.len()), (7, 300, 2));
 
         let named = frame_of(SendItemsRequest { request_id: "once".into(), ..request.clone() });

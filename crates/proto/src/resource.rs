@@ -85,7 +85,7 @@ impl FromStr for QueuePath {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        let (room, queue) = split_child(text, "queues/", QUEUE_FORM)?;
+        let (room, queue) = split_room_and_child_name(text, "queues/", QUEUE_FORM)?;
         Ok(QueuePath { room, queue: queue.parse()? })
     }
 }
@@ -94,7 +94,7 @@ impl FromStr for DocumentResource {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        let (room, path) = split_child(text, "documents/", DOCUMENT_FORM)?;
+        let (room, path) = split_room_and_child_name(text, "documents/", DOCUMENT_FORM)?;
         Ok(DocumentResource { room, path: path.parse()? })
     }
 }
@@ -103,7 +103,7 @@ impl FromStr for ParticipantPath {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        let (room, participant) = split_child(text, "participants/", PARTICIPANT_FORM)?;
+        let (room, participant) = split_room_and_child_name(text, "participants/", PARTICIPANT_FORM)?;
         Ok(ParticipantPath { room, participant: participant.parse()? })
     }
 }
@@ -142,7 +142,7 @@ impl SubscribedResource {
 }
 
 /// Splits a resource name into its room and the part after `collection`.
-fn split_child<'a>(
+fn split_room_and_child_name<'a>(
     text: &'a str,
     collection: &str,
     expected: &'static str,

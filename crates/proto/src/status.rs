@@ -78,7 +78,7 @@ impl From<ApiError> for Status {
 
 impl From<&ApiError> for pb::Status {
     fn from(error: &ApiError) -> pb::Status {
-        frame_status(&Status::from(error))
+        to_session_frame_status(&Status::from(error))
     }
 }
 
@@ -89,7 +89,7 @@ impl From<ApiError> for pb::Status {
 }
 
 /// Converts a gRPC status to the status message of a session frame.
-pub fn frame_status(status: &Status) -> pb::Status {
+pub fn to_session_frame_status(status: &Status) -> pb::Status {
     use prost::Message;
 
     // Keep the error details, if any. A status from this module holds them in an encoded google.rpc.Status; a status

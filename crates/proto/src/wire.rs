@@ -117,10 +117,10 @@ impl<'a> Fields<'a> {
             self.rest = rest;
             return Ok(u64::from(*byte));
         }
-        self.long_varint()
+        self.read_multi_byte_varint()
     }
 
-    fn long_varint(&mut self) -> Result<u64, Malformed> {
+    fn read_multi_byte_varint(&mut self) -> Result<u64, Malformed> {
         let mut value = 0;
         for (index, &byte) in self.rest.iter().take(MAX_VARINT_BYTES).enumerate() {
             if index == MAX_VARINT_BYTES - 1 && byte > 1 {

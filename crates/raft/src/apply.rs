@@ -17,7 +17,7 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use crate::apply_lane::ApplyLane;
+use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES};
@@ -30,7 +30,7 @@ pub(crate) struct Applier {
     group: GroupId,
     engine: Arc<dyn Engine>,
     log: Arc<GroupLog>,
-    lane: Arc<ApplyLane>,
+    lane: Arc<StateWriteLock>,
     /// The mutex is never contended. It is there because openraft requires `Sync` and a state machine is only `Send`.
     machine: Mutex<Box<dyn StateMachine>>,
     applied: Option<LogId>,
@@ -86,10 +86,10 @@ impl Applier {
         options: &RaftOptions,
         engine: Arc<dyn Engine>,
         log: Arc<GroupLog>,
-        lane: Arc<ApplyLane>,
+        lane: Arc<StateWriteLock>,
         machine: Box<dyn StateMachine>,
     ) -> Result<Opened, EngineError> {
-        let meta = engine.damage().reporting(snapshot::meta_of(&*engine, group))?;
+        let meta = engine.damage().reporting(snapshot::read_snapshot_meta(&*engine, group))?;
         let SnapshotMeta { last_log_id: applied, last_membership: membership } = meta;
         let (log_start, _) = log.bounds();
         let compaction = Compaction {
@@ -110,7 +110,7 @@ impl Applier {
     async fn apply_batch(&mut self, work: Vec<Work>) -> Result<(), io::Error> {
         let Some((last, _)) = work.last() else { return Ok(()) };
         self.log.written(last.log_id.index).await.map_err(io::Error::other)?;
-        match self.apply_written(work) {
+        match self.apply_and_write_batch(work) {
             Ok(()) => Ok(()),
             Err(error) => {
                 if let ApplyError::Write(engine) = &error {
@@ -121,10 +121,10 @@ impl Applier {
         }
     }
 
-    fn apply_written(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
+    fn apply_and_write_batch(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
         let mut writes = WriteBatch::new();
         let membership_before = *self.membership.log_id();
-        let committed = self.note_positions(&work);
+        let committed = self.advance_applied_and_membership(&work);
         let lane = self.lane.apply();
         let replies = match committed.is_empty() {
             true => Vec::new(),
@@ -158,7 +158,7 @@ impl Applier {
     }
 
     /// Advances the applied log id and the membership. Returns the entries that carry state machine commands.
-    fn note_positions(&mut self, work: &[Work]) -> Vec<Committed> {
+    fn advance_applied_and_membership(&mut self, work: &[Work]) -> Vec<Committed> {
         let mut committed = Vec::with_capacity(work.len());
         for (entry, responder) in work {
             self.applied = Some(entry.log_id);
@@ -289,7 +289,7 @@ impl RaftStateMachine<Raft> for Applier {
 /// Returns a snapshot of the current state, with its last applied log id.
 fn current_snapshot(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Snapshot, EngineError> {
     let view = engine.clone().snapshot();
-    let meta = engine.damage().reporting(snapshot::meta_of(&*view, group))?;
+    let meta = engine.damage().reporting(snapshot::read_snapshot_meta(&*view, group))?;
     Ok(Snapshot { meta, snapshot: SnapshotState::Pinned { group, view } })
 }
 

@@ -21,7 +21,7 @@ use crate::group::LocalWriteError;
 use crate::keys;
 use crate::log_writer::LogQueue;
 
-pub(crate) struct ApplyLane {
+pub(crate) struct StateWriteLock {
     group: GroupId,
     engine: Arc<dyn Engine>,
     queue: LogQueue,
@@ -52,13 +52,13 @@ pub(crate) struct ApplyGuard<'a> {
 /// Guard held during a snapshot installation. If it is dropped before `done`, the state is unknown and local writes
 /// fail from then on.
 pub(crate) struct Replacing<'a> {
-    lane: &'a ApplyLane,
+    lane: &'a StateWriteLock,
     done: bool,
 }
 
-impl ApplyLane {
+impl StateWriteLock {
     pub(crate) fn new(group: GroupId, engine: Arc<dyn Engine>, queue: LogQueue) -> Arc<Self> {
-        Arc::new(ApplyLane { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
+        Arc::new(StateWriteLock { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
     /// Locks the state for apply, waiting for any running local write. Unlike a local write this cannot fail, because
@@ -122,7 +122,7 @@ impl ApplyLane {
         let mut writes = WriteBatch::new();
         let built = build(&*self.engine, &mut writes).map_err(LocalWriteError::Build)?;
         assert!(
-            writes.operations().all(|write| self.is_local(&write)),
+            writes.operations().all(|write| self.changes_only_local_keys(&write)),
             "a local write stays in the group's local keys"
         );
         if !writes.is_empty() {
@@ -131,7 +131,7 @@ impl ApplyLane {
         Ok(built)
     }
 
-    fn is_local(&self, write: &Operation<'_>) -> bool {
+    fn changes_only_local_keys(&self, write: &Operation<'_>) -> bool {
         let local = keys::local_state(self.group);
         let holds = |key: &[u8]| *local.from <= *key && *key < *local.to;
         write.family() == Family::State

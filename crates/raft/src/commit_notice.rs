@@ -15,7 +15,7 @@ use futures::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, timeout_at};
 
-use crate::stored_log::end_of;
+use crate::stored_log::index_after;
 use crate::types::{LogId, Raft};
 
 /// Number of unannounced commits at which the leader announces them without waiting for the delay. Kept small, because
@@ -61,7 +61,7 @@ impl Session {
             };
             request = next;
         }
-        if Instant::now() >= due || !self.can_wait(&request) {
+        if Instant::now() >= due || !self.can_delay_commit_notice(&request) {
             return Some(self.announce(request));
         }
         Some(Request { leader_commit: self.announced, ..request })
@@ -70,10 +70,10 @@ impl Session {
     /// True if announcing the commit index can be left to a later request. This requires that few commits are
     /// unannounced, and that `request` carries an uncommitted entry. openraft sends another request once that entry is
     /// committed.
-    fn can_wait(&self, request: &Request) -> bool {
-        let committed_end = end_of(request.leader_commit);
-        let sent_end = end_of(request.entries.last().map(|entry| entry.log_id));
-        committed_end < sent_end && committed_end < end_of(self.announced) + MAX_UNANNOUNCED_COMMITS
+    fn can_delay_commit_notice(&self, request: &Request) -> bool {
+        let committed_end = index_after(request.leader_commit);
+        let sent_end = index_after(request.entries.last().map(|entry| entry.log_id));
+        committed_end < sent_end && committed_end < index_after(self.announced) + MAX_UNANNOUNCED_COMMITS
     }
 
     fn announce(&mut self, request: Request) -> Request {

@@ -31,7 +31,7 @@ pub use status::{GroupStatus, LeaderTerm, Leadership};
 pub(crate) use ticking::LastLeaderContact;
 
 use crate::apply::Applier;
-use crate::apply_lane::ApplyLane;
+use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::types::{Answer, LeaderId, Payload, Raft};
@@ -49,7 +49,7 @@ pub(crate) struct Replica {
     pub(crate) raft: OpenraftHandle,
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
-    pub(crate) lane: Arc<ApplyLane>,
+    pub(crate) lane: Arc<StateWriteLock>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// This replica's leader term, or `None` if it is not the leader or has lost contact with its quorum.
     pub(crate) leading: watch::Receiver<Option<LeaderTerm>>,
@@ -185,9 +185,9 @@ impl Group {
             return Err(TransferError::InProgress);
         }
         let _reset = ResetOnDrop(&replica.handing_over);
-        let target = replica.caught_up_voter(deadline).await?;
+        let target = replica.wait_for_caught_up_voter(deadline).await?;
         replica.raft.trigger().transfer_leader(target.0).await.map_err(|_| TransferError::Stopped)?;
-        replica.new_leader(deadline).await
+        replica.wait_for_new_leader(deadline).await
     }
 
     /// Adds a learner and returns without waiting for it to catch up. Its progress is in [`GroupStatus::matched`].
@@ -351,7 +351,7 @@ impl Replica {
     }
 
     /// Waits for a voter that has the whole log and responded recently. Prefers the one that responded last.
-    async fn caught_up_voter(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
+    async fn wait_for_caught_up_voter(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
         let mut changes = self.raft.metrics();
         loop {
             let metrics = changes.borrow_watched().clone();
@@ -361,7 +361,7 @@ impl Replica {
             if !metrics.state.is_leader() {
                 return Err(TransferError::NotLeader);
             }
-            if let Some(target) = caught_up(&metrics, self.node.options.election_timeout_max) {
+            if let Some(target) = find_caught_up_voter(&metrics, self.node.options.election_timeout_max) {
                 return Ok(target);
             }
             match timeout_at(deadline, changes.changed()).await {
@@ -372,7 +372,7 @@ impl Replica {
         }
     }
 
-    async fn new_leader(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
+    async fn wait_for_new_leader(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
         let mut changes = self.raft.server_metrics();
         loop {
             let leader = changes.borrow_watched().current_leader;
@@ -412,7 +412,7 @@ impl Replica {
 }
 
 /// Returns the target for a leadership transfer, if any voter has the whole log.
-fn caught_up(metrics: &RaftMetrics<Raft>, heard_within: Duration) -> Option<ReplicaId> {
+fn find_caught_up_voter(metrics: &RaftMetrics<Raft>, heard_within: Duration) -> Option<ReplicaId> {
     let matched = metrics.replication.as_ref()?;
     let heard = metrics.heartbeat.as_ref()?;
     let voters = metrics.membership_config.voter_ids().filter(|voter| *voter != metrics.id);

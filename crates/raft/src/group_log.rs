@@ -19,7 +19,7 @@ use crate::log_cache::{CacheBudget, LogCache, size};
 use crate::log_scrub::ScrubProgress;
 use crate::log_writer::{Acknowledge, LogQueue, LogWrite, WriterGone};
 use crate::milestones::Milestones;
-use crate::stored_log::{StoredLog, end_of};
+use crate::stored_log::{StoredLog, index_after};
 use crate::types::{Entry, EntryPayload, LogId, Vote};
 
 pub(crate) struct GroupLog {
@@ -52,7 +52,7 @@ struct LogState {
 
 impl LogState {
     fn end(&self) -> u64 {
-        end_of(self.last)
+        index_after(self.last)
     }
 }
 
@@ -69,11 +69,11 @@ impl GroupLog {
             committed,
             committed_changed: false,
             purged,
-            start: end_of(purged),
+            start: index_after(purged),
             last,
             cache: LogCache::new(budget.clone()),
             milestones: Milestones::default(),
-            scrubbing: Some(ScrubProgress::of(end_of(purged)..end_of(last))),
+            scrubbing: Some(ScrubProgress::of(index_after(purged)..index_after(last))),
         };
         let written_end = Arc::new(watch::Sender::new(state.end()));
         Ok(Arc::new(GroupLog {
@@ -172,7 +172,7 @@ impl GroupLog {
     pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), WriterGone> {
         let (from, to) = {
             let mut state = self.state.lock();
-            let from = end_of(last).max(state.start);
+            let from = index_after(last).max(state.start);
             let to = state.end();
             if from >= to {
                 return Ok(());
@@ -203,10 +203,10 @@ impl GroupLog {
             state.purged = Some(to);
             state.start = state.start.max(to.index + 1);
             state.last = state.last.max(Some(to));
-            state.cache.forget_to(to.index + 1);
-            state.milestones.forget_to(to.index + 1);
+            state.cache.remove_entries_before(to.index + 1);
+            state.milestones.remove_entries_before(to.index + 1);
             if let Some(scrubbing) = &mut state.scrubbing {
-                scrubbing.forget_to(to.index + 1);
+                scrubbing.remove_entries_before(to.index + 1);
             }
             (from, old_end, state.end())
         };
@@ -252,10 +252,10 @@ impl GroupLog {
 
     /// Returns the consecutive entries in `from..to` that the log holds. Stops when their size reaches `max_bytes`.
     pub(crate) fn read(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
-        self.engine.damage().reporting(self.read_unreported(from, to, max_bytes))
+        self.engine.damage().reporting(self.read_without_reporting_damage(from, to, max_bytes))
     }
 
-    fn read_unreported(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
+    fn read_without_reporting_damage(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
         let mut read = ReadBuffer { entries: Vec::new(), bytes: 0, max_bytes };
         let mut next = from;
         loop {
@@ -308,8 +308,8 @@ impl GroupLog {
 
     /// Returns the oldest index to keep in order to retain about `keep_bytes` of log, or `None` if the known log is
     /// smaller.
-    pub(crate) fn keep_from(&self, keep_bytes: u64) -> Option<u64> {
-        self.state.lock().milestones.keep_from(keep_bytes)
+    pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {
+        self.state.lock().milestones.oldest_index_to_keep(keep_bytes)
     }
 
     /// Returns the index below which every replica has the log, or zero if no leader has reported it yet.
@@ -324,7 +324,7 @@ impl GroupLog {
 
     /// Returns the size of the log in bytes. Entries that existed at startup are counted only once the scrub has read
     /// them all.
-    pub(crate) fn known_bytes(&self) -> u64 {
+    pub(crate) fn measured_log_bytes(&self) -> u64 {
         self.state.lock().milestones.bytes()
     }
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
-use crate::snapshot::incoming::{PartOutcome, ReceivedEnd, ReceivedPart, Transfer};
+use crate::snapshot::incoming::{PartOutcome, ReceivedPart, SnapshotTrailer, Transfer};
 use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
@@ -110,13 +110,13 @@ impl Replica {
         tokio::select! {
             biased;
             answer = &mut answer => answer.map_err(stopped),
-            () = self.follows_durably(named) => Ok(AppendEntriesResponse::Success),
+            () = self.wait_until_durable_under_leader(named) => Ok(AppendEntriesResponse::Success),
         }
     }
 
     /// Returns once this replica follows the leader of `named` and its log is durable up to that point. Otherwise never
     /// returns.
-    async fn follows_durably(&self, named: FlushPoint<Raft>) {
+    async fn wait_until_durable_under_leader(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
         // openraft's core task handles requests in order, so it runs this vote check after processing the heartbeat. By
         // then the heartbeat may have been answered and the receiver dropped, so a failed send is ignored.
@@ -174,7 +174,7 @@ impl Replica {
             return Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&higher))));
         }
         let transfer = Transfer { group: call.group, to: call.to, from: call.from, number: part.transfer };
-        let end = part.end.map(end_from_wire).transpose()?;
+        let end = part.end.map(snapshot_trailer_from_wire).transpose()?;
         let part = ReceivedPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
         self.wait_for_store_capacity(idle_limit).await?;
@@ -210,11 +210,11 @@ fn snapshot_response(outcome: proto::raft_snapshot_response::Outcome) -> Bytes {
     encode(proto::RaftSnapshotResponse { outcome: Some(outcome) })
 }
 
-fn end_from_wire(end: proto::RaftSnapshotEnd) -> Result<ReceivedEnd, WireError> {
+fn snapshot_trailer_from_wire(end: proto::RaftSnapshotEnd) -> Result<SnapshotTrailer, WireError> {
     let membership = end.membership.ok_or(WireError::Missing("end.membership"))?;
     let meta = SnapshotMeta {
         last_log_id: end.last.map(wire::log_id_from_wire).transpose()?,
         last_membership: wire::stored_membership_from_wire(membership)?,
     };
-    Ok(ReceivedEnd { meta, hash: end.hash, total_bytes: end.total_bytes })
+    Ok(SnapshotTrailer { meta, hash: end.hash, total_bytes: end.total_bytes })
 }

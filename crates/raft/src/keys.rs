@@ -143,7 +143,7 @@ pub(crate) fn decode_entry(key: &[u8], value: Bytes) -> Result<Entry, EngineErro
         }
         _ => return Err(foreign()),
     };
-    let leader = LeaderId { term: number_at(&value, 0), node_id: number_at(&value, 8) };
+    let leader = LeaderId { term: read_u64_at(&value, 0), node_id: read_u64_at(&value, 8) };
     Ok(Entry::new(LogId::new(leader, index), payload))
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn decode_vote(key: &[u8], value: Bytes) -> Result<Vote, EngineError>
         Some(1) if value.len() == 17 => true,
         _ => return Err(EngineError::Foreign(format!("vote at key {key:02x?}"))),
     };
-    Ok(Vote { leader_id: LeaderId { term: number_at(&value, 0), node_id: number_at(&value, 8) }, committed })
+    Ok(Vote { leader_id: LeaderId { term: read_u64_at(&value, 0), node_id: read_u64_at(&value, 8) }, committed })
 }
 
 pub(crate) fn encode_log_id(key: &[u8], log_id: &LogId) -> Vec<u8> {
@@ -178,8 +178,8 @@ pub(crate) fn decode_log_id(key: &[u8], value: Bytes) -> Result<LogId, EngineErr
     if value.len() != 24 {
         return Err(EngineError::Foreign(format!("log position at key {key:02x?}")));
     }
-    let leader = LeaderId { term: number_at(&value, 0), node_id: number_at(&value, 8) };
-    Ok(LogId::new(leader, number_at(&value, 16)))
+    let leader = LeaderId { term: read_u64_at(&value, 0), node_id: read_u64_at(&value, 8) };
+    Ok(LogId::new(leader, read_u64_at(&value, 16)))
 }
 
 pub(crate) fn encode_stored_membership(key: &[u8], membership: &StoredMembership) -> Vec<u8> {
@@ -213,7 +213,7 @@ fn checksum(key: &[u8], content: &[u8]) -> u32 {
 }
 
 /// Reads a big-endian `u64` at `offset`. The caller has checked the length.
-fn number_at(value: &[u8], offset: usize) -> u64 {
+fn read_u64_at(value: &[u8], offset: usize) -> u64 {
     let mut number = [0; 8];
     number.copy_from_slice(&value[offset..offset + 8]);
     u64::from_be_bytes(number)

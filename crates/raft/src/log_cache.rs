@@ -27,11 +27,11 @@ impl CacheBudget {
         CacheBudget { limit_bytes, used_bytes: AtomicUsize::new(0), caches: AtomicUsize::new(0) }
     }
 
-    fn even_share(&self) -> usize {
+    fn equal_share_bytes(&self) -> usize {
         self.limit_bytes / 2 / self.caches.load(Ordering::Relaxed).max(1)
     }
 
-    fn is_scarce(&self) -> bool {
+    fn is_over_half_used(&self) -> bool {
         self.used_bytes.load(Ordering::Relaxed) > self.limit_bytes / 2
     }
 }
@@ -59,7 +59,7 @@ impl LogCache {
     pub(crate) fn push(&mut self, entry: Entry) {
         let follows = self.entries.back().is_none_or(|last| last.log_id.index + 1 == entry.log_id.index);
         if !follows {
-            self.forget_to(u64::MAX);
+            self.remove_entries_before(u64::MAX);
         }
         let bytes = size(&entry);
         self.bytes += bytes;
@@ -87,7 +87,7 @@ impl LogCache {
     }
 
     /// Drops entries before `to`.
-    pub(crate) fn forget_to(&mut self, to: u64) {
+    pub(crate) fn remove_entries_before(&mut self, to: u64) {
         while self.entries.front().is_some_and(|entry| entry.log_id.index < to) {
             let entry = self.entries.pop_front();
             self.release(entry);
@@ -96,9 +96,9 @@ impl LogCache {
 
     /// Evicts the oldest entries that are already written to the engine, if the node's cache budget is running low.
     pub(crate) fn shrink(&mut self, written_to: u64) {
-        let share = self.budget.even_share();
+        let share = self.budget.equal_share_bytes();
         while self.bytes > share
-            && self.budget.is_scarce()
+            && self.budget.is_over_half_used()
             && self.entries.front().is_some_and(|entry| entry.log_id.index < written_to)
         {
             let entry = self.entries.pop_front();
@@ -115,7 +115,7 @@ impl LogCache {
 
 impl Drop for LogCache {
     fn drop(&mut self) {
-        self.forget_to(u64::MAX);
+        self.remove_entries_before(u64::MAX);
         self.budget.caches.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -174,7 +174,7 @@ mod tests {
         cache.shrink(7);
         assert_eq!(cache.first(), Some(7));
         cache.shrink(20);
-        assert!(cache.bytes <= budget.even_share());
+        assert!(cache.bytes <= budget.equal_share_bytes());
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
         let budget = Arc::new(CacheBudget::new(1 << 20));
         let mut cache = filled(&budget, 0..10);
         cache.truncate(6);
-        cache.forget_to(2);
+        cache.remove_entries_before(2);
         assert_eq!(indexes(&cache, 2, 100), [2, 3, 4, 5]);
         drop(cache);
         assert_eq!(budget.used_bytes.load(Ordering::Relaxed), 0);
@@ -203,7 +203,7 @@ mod tests {
         let quiet = filled(&budget, 0..3);
         let mut busy = filled(&budget, 0..200);
         busy.shrink(200);
-        assert!(busy.bytes > budget.even_share(), "uses more than its share");
+        assert!(busy.bytes > budget.equal_share_bytes(), "uses more than its share");
         assert!(busy.bytes + quiet.bytes <= budget.limit_bytes / 2, "all together stay in the budget");
         assert_eq!(quiet.first(), Some(0));
     }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::group_log::GroupLog;
 use crate::limits::MAX_SCRUB_BYTES;
 use crate::milestones::Milestones;
-use crate::pace::time_for;
+use crate::pace::transfer_duration;
 
 /// Interval at which a waiting scrub checks whether another group's scrub has finished.
 const TURN_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,7 +59,7 @@ impl LogScrub {
             self.done = true;
             self.permit = None;
         }
-        self.next_step = Instant::now() + time_for(MAX_SCRUB_BYTES, self.bytes_per_second);
+        self.next_step = Instant::now() + transfer_duration(MAX_SCRUB_BYTES, self.bytes_per_second);
         more.map(|_| ())
     }
 }
@@ -107,9 +107,9 @@ impl ScrubProgress {
     }
 
     /// Records that the entries before `to` were purged.
-    pub(crate) fn forget_to(&mut self, to: u64) {
+    pub(crate) fn remove_entries_before(&mut self, to: u64) {
         self.rest.start = self.rest.start.max(to);
-        self.milestones.forget_to(to);
+        self.milestones.remove_entries_before(to);
     }
 
     pub(crate) fn take_milestones(&mut self) -> Milestones {
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn entries_purged_or_truncated_during_a_scrub_are_not_missing() {
         let mut purged = ScrubProgress::of(5..10);
-        purged.forget_to(8);
+        purged.remove_entries_before(8);
         assert_eq!(purged.add(5, &[], 30), None);
         assert_eq!(purged.rest(), 8..10);
         let mut truncated = ScrubProgress::of(5..10);
@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(truncated.add(5, &[10, 10], 30), None);
         assert!(truncated.is_done());
         let mut emptied = ScrubProgress::of(5..10);
-        emptied.forget_to(20);
+        emptied.remove_entries_before(20);
         assert_eq!(emptied.add(5, &[], 30), None);
         assert!(emptied.is_done());
     }

@@ -211,15 +211,15 @@ impl LogQueue {
         batch: WriteBatch,
         log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
     ) -> Result<(), WriterGone> {
-        self.waited_for(LogWrite { batch, log_end, acknowledge: None, is_vote: false }).await
+        self.write_and_wait_for_sync(LogWrite { batch, log_end, acknowledge: None, is_vote: false }).await
     }
 
     /// Queues a vote and waits until it is durable.
     pub(crate) async fn write_vote(&self, batch: WriteBatch) -> Result<(), WriterGone> {
-        self.waited_for(LogWrite { batch, log_end: None, acknowledge: None, is_vote: true }).await
+        self.write_and_wait_for_sync(LogWrite { batch, log_end: None, acknowledge: None, is_vote: true }).await
     }
 
-    async fn waited_for(&self, write: LogWrite) -> Result<(), WriterGone> {
+    async fn write_and_wait_for_sync(&self, write: LogWrite) -> Result<(), WriterGone> {
         let (acknowledge, durable) = oneshot::channel();
         self.write(LogWrite { acknowledge: Some(Acknowledge::Waiting(acknowledge)), ..write }).await?;
         durable.await.map_err(|_| WriterGone)

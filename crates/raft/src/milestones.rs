@@ -32,7 +32,7 @@ impl Milestones {
 
     /// Removes the entries before index `to`. The byte count is accurate only to the nearest recorded offset
     /// (milestone).
-    pub(crate) fn forget_to(&mut self, to: u64) {
+    pub(crate) fn remove_entries_before(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }
 
@@ -52,7 +52,7 @@ impl Milestones {
     }
 
     /// Returns the oldest index to keep in order to retain about `keep_bytes`, or `None` if the log is smaller.
-    pub(crate) fn keep_from(&self, keep_bytes: u64) -> Option<u64> {
+    pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {
         let too_old = |(_, before): &&(u64, u64)| self.bytes - before > keep_bytes;
         self.positions.iter().take_while(too_old).last().map(|(index, _)| *index)
     }
@@ -74,19 +74,19 @@ mod tests {
     fn oldest_index_to_keep_retains_about_the_requested_bytes() {
         let milestones = of(0..10);
         assert_eq!(milestones.bytes(), 10 * HALF);
-        assert_eq!(milestones.keep_from(4 * HALF), Some(4));
-        assert_eq!(milestones.keep_from(5 * HALF), Some(4), "never less than asked for");
-        assert_eq!(milestones.keep_from(10 * HALF), None);
+        assert_eq!(milestones.oldest_index_to_keep(4 * HALF), Some(4));
+        assert_eq!(milestones.oldest_index_to_keep(5 * HALF), Some(4), "never less than asked for");
+        assert_eq!(milestones.oldest_index_to_keep(10 * HALF), None);
     }
 
     #[test]
     fn prepended_entries_count_towards_the_log_size() {
         let mut milestones = of(10..20);
-        assert_eq!(milestones.keep_from(12 * HALF), None);
+        assert_eq!(milestones.oldest_index_to_keep(12 * HALF), None);
         milestones.prepend(of(0..10));
         assert_eq!(milestones.bytes(), 20 * HALF);
-        assert_eq!(milestones.keep_from(12 * HALF), Some(6));
-        assert_eq!(milestones.keep_from(4 * HALF), Some(14));
+        assert_eq!(milestones.oldest_index_to_keep(12 * HALF), Some(6));
+        assert_eq!(milestones.oldest_index_to_keep(4 * HALF), Some(14));
     }
 
     #[test]
@@ -94,9 +94,9 @@ mod tests {
         let mut milestones = of(0..10);
         milestones.truncate(6);
         assert_eq!(milestones.bytes(), 6 * HALF);
-        milestones.forget_to(3);
+        milestones.remove_entries_before(3);
         assert_eq!(milestones.bytes(), 2 * HALF);
-        milestones.forget_to(100);
+        milestones.remove_entries_before(100);
         assert_eq!(milestones.bytes(), 0);
     }
 }

@@ -154,7 +154,7 @@ impl Peer {
         let Ok(_slot) = self.node.snapshot_sends.acquire().await else {
             return Err(network("the node is stopping".into()));
         };
-        let transfer = self.node.next_transfer();
+        let transfer = self.node.next_snapshot_transfer_id();
         while let Some(part) = parts.next_part().map_err(|error| network(error.to_string()))? {
             let deadline = match part.end {
                 // The peer installs the snapshot before it answers the last part, so that part gets the longer timeout.
@@ -239,7 +239,7 @@ impl RaftNetworkV2<Raft> for Peer {
         request: VoteRequest<Raft>,
         option: RPCOption,
     ) -> Result<VoteResponse<Raft>, RPCError<Raft>> {
-        self.ask_vote(kind::VOTE, request, option).await
+        self.send_vote_request(kind::VOTE, request, option).await
     }
 
     /// Sends a pre-vote request. An unreachable peer yields an error and never counts as a granted vote. Otherwise an
@@ -249,7 +249,7 @@ impl RaftNetworkV2<Raft> for Peer {
         request: VoteRequest<Raft>,
         option: RPCOption,
     ) -> Result<VoteResponse<Raft>, RPCError<Raft>> {
-        self.ask_vote(kind::PRE_VOTE, request, option).await
+        self.send_vote_request(kind::PRE_VOTE, request, option).await
     }
 
     async fn full_snapshot(
@@ -282,7 +282,7 @@ impl RaftNetworkV2<Raft> for Peer {
 }
 
 impl Peer {
-    async fn ask_vote(
+    async fn send_vote_request(
         &self,
         kind: u32,
         request: VoteRequest<Raft>,
@@ -297,9 +297,9 @@ impl Peer {
 
 /// Numbers a node's snapshot transfers, so that a receiver can distinguish them.
 #[derive(Debug, Default)]
-pub(crate) struct TransferNumbers(AtomicU64);
+pub(crate) struct SnapshotTransferIds(AtomicU64);
 
-impl TransferNumbers {
+impl SnapshotTransferIds {
     pub(crate) fn next(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed)
     }

@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::apply::{Applier, Opened};
-use crate::apply_lane::ApplyLane;
+use crate::apply_lane::StateWriteLock;
 use crate::group::{Keeper, LastLeaderContact, Replica, Running};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
@@ -22,7 +22,7 @@ use crate::log_cache::CacheBudget;
 use crate::log_scrub::LogScrub;
 use crate::log_store::LogStore;
 use crate::log_writer::{LogQueue, log_writer};
-use crate::network::{Peers, TransferNumbers};
+use crate::network::{Peers, SnapshotTransferIds};
 use crate::pace::RateLimiter;
 use crate::snapshot::incoming::Incoming;
 use crate::types::Raft;
@@ -57,7 +57,7 @@ pub(crate) struct Shared {
     pub(crate) snapshot_sends: Semaphore,
     pub(crate) incoming: Mutex<Incoming>,
     pub(crate) snapshot_pace: RateLimiter,
-    transfers: TransferNumbers,
+    transfers: SnapshotTransferIds,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
     /// One permit, so that only one group at a time verifies its log after startup.
@@ -81,7 +81,7 @@ impl RaftNode {
             snapshot_sends: Semaphore::new(MAX_SNAPSHOT_SENDS),
             incoming: Mutex::default(),
             snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
-            transfers: TransferNumbers::default(),
+            transfers: SnapshotTransferIds::default(),
             engine,
             queue,
             scrub_turn: Arc::new(Semaphore::new(1)),
@@ -112,7 +112,7 @@ impl RaftNode {
         }
         let config = shared.options.openraft(group).map_err(|error| OpenError::Options(error.to_string()))?;
         let log = GroupLog::open(group, shared.engine.clone(), shared.queue.clone(), &shared.cache)?;
-        let lane = ApplyLane::new(group, shared.engine.clone(), shared.queue.clone());
+        let lane = StateWriteLock::new(group, shared.engine.clone(), shared.queue.clone());
         let opened = Applier::open(group, &shared.options, shared.engine.clone(), log.clone(), lane.clone(), machine)?;
         let Opened { applier, progress, gone } = opened;
         let peers = Peers { node: shared.clone(), log: log.clone(), replica };
@@ -176,7 +176,7 @@ impl Shared {
         self.engine.damage().reported().is_some()
     }
 
-    pub(crate) fn next_transfer(&self) -> u64 {
+    pub(crate) fn next_snapshot_transfer_id(&self) -> u64 {
         self.transfers.next()
     }
 }

@@ -23,7 +23,7 @@ impl RateLimiter {
         let turn = {
             let mut free_at = self.free_at.lock();
             let turn = (*free_at).max(Instant::now());
-            *free_at = turn + time_for(bytes, self.bytes_per_second);
+            *free_at = turn + transfer_duration(bytes, self.bytes_per_second);
             turn
         };
         sleep_until(turn).await;
@@ -31,7 +31,7 @@ impl RateLimiter {
 }
 
 /// Returns the time that `bytes` take at the given rate.
-pub(crate) fn time_for(bytes: usize, bytes_per_second: u64) -> Duration {
+pub(crate) fn transfer_duration(bytes: usize, bytes_per_second: u64) -> Duration {
     Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64)
 }
 

@@ -30,7 +30,7 @@ pub enum SnapshotState {
 }
 
 /// Reads the group's applied log id and membership from `view`.
-pub(crate) fn meta_of(view: &dyn EngineView, group: GroupId) -> Result<SnapshotMeta, EngineError> {
+pub(crate) fn read_snapshot_meta(view: &dyn EngineView, group: GroupId) -> Result<SnapshotMeta, EngineError> {
     let key = keys::applied(group);
     let last_log_id = view.get(Family::State, &key)?.map(|value| keys::decode_log_id(&key, value)).transpose()?;
     let key = keys::membership(group);
@@ -118,11 +118,11 @@ impl Iterator for Pairs {
 
 /// Snapshot metadata found among the received key-value pairs.
 #[derive(Debug, Default)]
-struct EmbeddedMeta {
+struct ReceivedSnapshotMeta {
     meta: SnapshotMeta,
 }
 
-impl EmbeddedMeta {
+impl ReceivedSnapshotMeta {
     /// Records the pair's value if its key is the applied log id or the membership.
     fn note(&mut self, group: GroupId, key: &[u8], value: &Bytes) -> Result<(), Malformed> {
         if key == keys::applied(group) {

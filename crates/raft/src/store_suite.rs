@@ -10,7 +10,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tokio::task::JoinHandle;
 
 use crate::apply::Applier;
-use crate::apply_lane::ApplyLane;
+use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::log_cache::CacheBudget;
 use crate::log_store::LogStore;
@@ -61,7 +61,7 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
         let log = GroupLog::open(GROUP, engine.clone(), queue, &budget).expect("an empty engine");
         let unbound = GroupLog::open(GROUP, engine.clone(), log.queue.clone(), &budget).expect("an empty engine");
         unbound.count_all_as_written();
-        let lane = ApplyLane::new(GROUP, engine.clone(), unbound.queue.clone());
+        let lane = StateWriteLock::new(GROUP, engine.clone(), unbound.queue.clone());
         let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine, unbound, lane, Box::new(NoopStateMachine));
         Ok((stepping, LogStore(log), opened.expect("an empty engine").applier))
     }

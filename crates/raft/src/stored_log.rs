@@ -26,10 +26,10 @@ pub(crate) struct StoredLog {
 impl StoredLog {
     /// Reads and checks the ends of the log. Reports damage.
     pub(crate) fn read(engine: &dyn Engine, group: GroupId) -> Result<StoredLog, EngineError> {
-        engine.damage().reporting(Self::read_unreported(engine, group))
+        engine.damage().reporting(Self::read_without_reporting_damage(engine, group))
     }
 
-    fn read_unreported(engine: &dyn Engine, group: GroupId) -> Result<StoredLog, EngineError> {
+    fn read_without_reporting_damage(engine: &dyn Engine, group: GroupId) -> Result<StoredLog, EngineError> {
         let position = |key: Vec<u8>| -> Result<Option<LogId>, EngineError> {
             let value = engine.get(Family::Log, &key)?;
             value.map(|value| keys::decode_log_id(&key, value)).transpose()
@@ -44,7 +44,7 @@ impl StoredLog {
         let oldest = engine.scan(Family::Log, keys::all_entries(group)).next().transpose()?;
         let oldest = oldest.map(|(key, value)| keys::decode_entry(&key, value)).transpose()?;
         let stored = StoredLog { vote, committed, purged, last: newest.map(|entry| entry.log_id).or(purged) };
-        let applied = snapshot::meta_of(engine, group)?.last_log_id;
+        let applied = snapshot::read_snapshot_meta(engine, group)?.last_log_id;
         match stored.missing(oldest.map(|entry| entry.log_id.index), applied) {
             Some(missing) => Err(EngineError::Damaged(format!("group {}: {missing}", group.0))),
             None => Ok(stored),
@@ -53,7 +53,7 @@ impl StoredLog {
 
     /// Describes missing data that a crash cannot explain, if there is any.
     fn missing(&self, oldest: Option<u64>, applied: Option<LogId>) -> Option<String> {
-        let (start, end) = (end_of(self.purged), end_of(self.last));
+        let (start, end) = (index_after(self.purged), index_after(self.last));
         if let Some(oldest) = oldest
             && oldest != start
         {
@@ -61,13 +61,13 @@ impl StoredLog {
         }
         // Entries are purged only after the state written by applying them. So a crash cannot leave the applied index
         // behind the start of the log.
-        if end_of(applied) < start {
-            return Some(format!("the state ends at {}, and the log before {start} is purged", end_of(applied)));
+        if index_after(applied) < start {
+            return Some(format!("the state ends at {}, and the log before {start} is purged", index_after(applied)));
         }
         // The commit index is written together with or after the entries it covers. So it cannot be past the end of the
         // log, unless an installed snapshot has replaced those entries.
-        let committed_end = end_of(self.committed);
-        if committed_end > end.max(end_of(applied)) {
+        let committed_end = index_after(self.committed);
+        if committed_end > end.max(index_after(applied)) {
             return Some(format!("the log ends at {end}, and was committed up to {committed_end}"));
         }
         None
@@ -87,7 +87,7 @@ pub fn stored_entries(
 }
 
 /// Returns the index after `position`, or 0 for `None`.
-pub(crate) fn end_of(position: Option<LogId>) -> u64 {
+pub(crate) fn index_after(position: Option<LogId>) -> u64 {
     position.map_or(0, |position| position.index + 1)
 }
 

@@ -27,7 +27,7 @@ const fn schema_of(level: FeatureLevel) -> u32 {
     FIRST_SCHEMA + level.0 - FeatureLevel::FIRST.0
 }
 
-fn level_of(schema: u32) -> Option<FeatureLevel> {
+fn feature_level_of_schema(schema: u32) -> Option<FeatureLevel> {
     let level = FeatureLevel(schema.checked_sub(FIRST_SCHEMA)? + FeatureLevel::FIRST.0);
     (level <= FeatureLevel::LATEST).then_some(level)
 }

@@ -10,7 +10,7 @@ use std::collections::btree_map::Entry;
 
 use conclave_types::{Revision, RoomUid, Timestamp};
 
-use crate::document::delete::forget_clocks;
+use crate::document::delete::delete_clocks_and_versions_step;
 use crate::document::former;
 use crate::keys::Due;
 use crate::message::trim::trim;
@@ -71,14 +71,14 @@ impl Apply for Advance {
         let limit = limit.max(1) as usize;
         let mut budget = Budget::new(limit);
         let mut revisions = Revisions::default();
-        for (deadline, due) in state.due_now(limit)? {
+        for (deadline, due) in state.timers_due_now(limit)? {
             if budget.left() == 0 {
                 break;
             }
             handle(state, deadline, due, &mut budget, &mut revisions)?;
         }
-        let next = state.due_now(1)?.first().map(|(deadline, _)| *deadline);
-        state.set_due_from(next.unwrap_or(state.clock().plus_ms(1)));
+        let next = state.timers_due_now(1)?.first().map(|(deadline, _)| *deadline);
+        state.set_earliest_timer_bound(next.unwrap_or(state.clock().plus_ms(1)));
         Ok(Outcome::Advanced { more: next.is_some() })
     }
 }
@@ -88,7 +88,7 @@ impl Apply for Advance {
 struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
-    /// Returns the revision for a change to the room. The revision is only allocated when [`Self::use_up`] is called.
+    /// Returns the revision for a change to the room. The revision is only allocated when [`Self::allocate_revision_once`] is called.
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),
@@ -96,7 +96,7 @@ impl Revisions {
         }
     }
 
-    fn use_up(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
+    fn allocate_revision_once(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
         if let Entry::Vacant(unused) = self.0.entry(room) {
             unused.insert(state.next_revision(room)?);
         }
@@ -118,7 +118,7 @@ fn handle(
             request::forget(state, deadline, id, budget);
             Ok(())
         }
-        Due::Former(names) => former::forget_old(state, deadline, names, budget),
+        Due::Former(names) => former::expire_removed_document_records(state, deadline, names, budget),
         Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
@@ -132,7 +132,7 @@ fn handle(
             budget.spend(1);
             let revision = revisions.of(state, room)?;
             if queue::fire(state, timer, deadline, room, number, budget, revision)? {
-                revisions.use_up(state, room)?;
+                revisions.allocate_revision_once(state, room)?;
             }
             Ok(())
         }
@@ -141,6 +141,6 @@ fn handle(
             session::expire(state, deadline, room, id, budget)
         }
         Due::Trim(room) => trim(state, deadline, room, budget),
-        Due::Dropped(room, document) => forget_clocks(state, deadline, room, document, budget),
+        Due::Dropped(room, document) => delete_clocks_and_versions_step(state, deadline, room, document, budget),
     }
 }

@@ -49,7 +49,7 @@ impl<'a> Batch<'a> {
     fn run(&mut self, stamp: Stamp, commands: Vec<Command>, is_awaited: bool) -> Result<Applied, TableError> {
         self.state.begin_entry(stamp, is_awaited);
         let mut outcomes = Vec::with_capacity(commands.iter().map(Command::outcomes).sum());
-        run_all(&mut self.state, commands, &mut outcomes)?;
+        apply_commands(&mut self.state, commands, &mut outcomes)?;
         let effects = self.state.end_entry()?;
         let endings = std::mem::take(&mut self.state.endings);
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })
@@ -78,19 +78,23 @@ pub fn apply(
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
     let from = keys.due_from(ShardHeader::load(reads, &keys)?.due_from);
-    let head = reads.scan(&from, &keys.due_end()).next().transpose()?;
-    head.map(|(key, _)| keys.parse_due(&key).map(|(deadline, _)| deadline)).transpose()
+    let head = reads.scan(&from, &keys.timer_index_end_key()).next().transpose()?;
+    head.map(|(key, _)| keys.parse_timer_key(&key).map(|(deadline, _)| deadline)).transpose()
 }
 
 /// True if the writes add or remove a timer, so the result of [`next_due`] may have changed.
-pub fn change_due(group: GroupId, writes: &Writes) -> bool {
+pub fn writes_change_timers(group: GroupId, writes: &Writes) -> bool {
     let keys = Keys::new(group);
-    let (from, end) = (keys.due_from(Timestamp(0)), keys.due_end());
+    let (from, end) = (keys.due_from(Timestamp(0)), keys.timer_index_end_key());
     let first = writes.partition_point(|(key, _)| *key < from);
     writes.get(first).is_some_and(|(key, _)| *key < end)
 }
 
-fn run_all(state: &mut State<'_>, commands: Vec<Command>, outcomes: &mut Vec<Outcome>) -> Result<(), TableError> {
+fn apply_commands(
+    state: &mut State<'_>,
+    commands: Vec<Command>,
+    outcomes: &mut Vec<Outcome>,
+) -> Result<(), TableError> {
     let mut commands = commands.into_iter().peekable();
     while let Some(command) = commands.next() {
         if let Some(mut sends) = Sends::begin(state, &command, commands.peek())? {
@@ -102,7 +106,7 @@ fn run_all(state: &mut State<'_>, commands: Vec<Command>, outcomes: &mut Vec<Out
         } else if matches!(command.operation, Operation::SendRun(_)) {
             // Split the merged command and apply its sends one by one. They cannot be applied together, because the
             // session has no stored record yet or one of the sends may be refused.
-            run_all(state, command.into_frames(), outcomes)?;
+            apply_commands(state, command.into_frames(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);
         }

@@ -102,7 +102,7 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
     }
 
     /// Returns the cached record with this key, or else the closest cached record with a lower key.
-    pub fn at_or_before(&self, key: &K) -> Option<(&K, &V)> {
+    pub fn cached_at_or_before_key(&self, key: &K) -> Option<(&K, &V)> {
         let (key, slot) = self.slots.range(..=key).next_back()?;
         Some((key, slot.value.as_ref()?))
     }
@@ -148,7 +148,7 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
 
     /// Evicts the cache entries of missing or deleted records. Call only when no record is dirty and no savepoint is
     /// open.
-    pub fn forget_missing(&mut self) {
+    pub fn evict_missing_records(&mut self) {
         for key in self.touched.drain(..) {
             if self.slots.get(&key).is_some_and(|slot| slot.value.is_none()) {
                 self.slots.remove(&key);
@@ -218,10 +218,10 @@ mod tests {
         assert_eq!(get(&mut cache, 1), None);
         cache.follow(2, None);
         cache.follow(3, Some(3));
-        cache.forget_missing();
+        cache.evict_missing_records();
         assert_eq!(cache.len(), 1);
         cache.follow(3, None);
-        cache.forget_missing();
+        cache.evict_missing_records();
         assert_eq!(cache.get(&3, || Ok(Some(30))), Ok(Some(&30)));
     }
 }

@@ -33,7 +33,7 @@ impl Command {
         let (Origin::Session(frame), Origin::Session(next_frame)) = (&mut self.origin, &next.origin) else {
             return Some(next);
         };
-        let follows = frame.sequence.0.checked_add(self.operation.simple_send_count() as u64) == Some(next_frame.sequence.0)
+        let follows = frame.sequence.0.checked_add(self.operation.single_item_send_count() as u64) == Some(next_frame.sequence.0)
             // The merged command has one `acknowledged` value, taken from its last frame. That value must be below the
             // first merged sequence number, or a frame would acknowledge its own reply.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
@@ -122,7 +122,7 @@ pub struct SessionFrame {
 
 impl Operation {
     /// Returns the number of sends in this operation if each has one item without options, and otherwise 0.
-    fn simple_send_count(&self) -> usize {
+    fn single_item_send_count(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
                 usize::from(items.len() == 1 && options.is_empty())
@@ -143,8 +143,8 @@ impl Operation {
         else {
             return false;
         };
-        self.simple_send_count() > 0
-            && next.simple_send_count() == 1
+        self.single_item_send_count() > 0
+            && next.single_item_send_count() == 1
             && (room, queue, create, sender) == (in_room, to, made, by)
     }
 }

@@ -142,25 +142,25 @@ impl Keys {
     }
 
     pub fn directory(&self, slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
-        let mut key = self.directory_project(slot, project);
+        let mut key = self.project_rooms_prefix(slot, project);
         escape(room.as_bytes(), &mut key);
         key
     }
 
     /// Returns the key prefix of a project's rooms in one slot of the room directory.
-    pub fn directory_project(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
-        let mut key = self.directory_slot(slot);
+    pub fn project_rooms_prefix(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
+        let mut key = self.slot_rooms_prefix(slot);
         escape(project.as_bytes(), &mut key);
         key
     }
 
-    pub fn directory_slot(&self, slot: Slot) -> Vec<u8> {
+    pub fn slot_rooms_prefix(&self, slot: Slot) -> Vec<u8> {
         let mut key = self.class(CLASS_DIRECTORY, 2 + 2 * 66);
         key.extend_from_slice(&slot.0.to_be_bytes());
         key
     }
 
-    pub fn directory_end(&self) -> Vec<u8> {
+    pub fn room_directory_end_key(&self) -> Vec<u8> {
         self.class(CLASS_DIRECTORY + 1, 0)
     }
 
@@ -291,7 +291,7 @@ fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Parses the escaped name at the end of a room's key.
-fn parse_last<T: std::str::FromStr>(keys: &Keys, key: &[u8]) -> Result<Option<T>, TableError> {
+fn parse_trailing_name<T: std::str::FromStr>(keys: &Keys, key: &[u8]) -> Result<Option<T>, TableError> {
     let (_, mut rest) = keys.parse_room_data(key)?;
     let text = unescape(&mut rest).and_then(name);
     Ok(text.filter(|_| rest.is_empty()))

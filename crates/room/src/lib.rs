@@ -47,7 +47,7 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{Batch, Writes, apply, change_due, next_due};
+pub use apply::{Batch, Writes, apply, next_due, writes_change_timers};
 pub use command::{
     Command, Configure, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame, Stamp, StreamEvent,
 };

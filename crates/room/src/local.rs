@@ -26,7 +26,7 @@ use conclave_types::Revision;
 use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
 
-pub use swap::swap_base;
+pub use swap::store_compacted_document;
 pub use sweep::{SweepCursor, sweep};
 pub(crate) use update::UpdateRecord;
 

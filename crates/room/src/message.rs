@@ -41,37 +41,41 @@ pub(crate) struct MessageLog {
 
 impl MessageLog {
     /// True if the log exceeds its count or size limit.
-    fn is_too_long(&self) -> bool {
+    fn exceeds_count_or_size_limit(&self) -> bool {
         self.count > self.retention.max_messages || self.bytes > self.retention.max_bytes
     }
 
     /// Returns the time at which the oldest message reaches the age limit.
-    fn oldest_ends(&self) -> Option<Timestamp> {
+    fn oldest_message_expiry(&self) -> Option<Timestamp> {
         self.retention.max_age_ms.filter(|_| self.count > 0).map(|age| self.oldest.plus_ms(age))
     }
 
     /// True if the oldest message must be trimmed.
     fn exceeds(&self, clock: Timestamp) -> bool {
-        self.is_too_long() || self.oldest_ends().is_some_and(|ends| ends <= clock)
+        self.exceeds_count_or_size_limit() || self.oldest_message_expiry().is_some_and(|ends| ends <= clock)
     }
 
     /// Returns the time of the next trim, which is at least `spacing_ms` from now.
-    fn look_at(&self, clock: Timestamp, spacing_ms: u64) -> Option<Timestamp> {
+    fn next_trim_time(&self, clock: Timestamp, spacing_ms: u64) -> Option<Timestamp> {
         let soon = clock.plus_ms(spacing_ms);
-        if self.is_too_long() { Some(soon) } else { self.oldest_ends().map(|ends| ends.max(soon)) }
+        if self.exceeds_count_or_size_limit() {
+            Some(soon)
+        } else {
+            self.oldest_message_expiry().map(|ends| ends.max(soon))
+        }
     }
 
     /// Schedules a trim if one is needed. If the trim timer is already set for an earlier time, it stays: when it
     /// fires, it schedules the next trim.
     fn watch(&mut self, state: &mut State<'_>, room: RoomUid) {
-        if let Some(look_at) = self.look_at(state.clock(), SPACING_MS)
-            && self.due.is_none_or(|due| look_at < due)
+        if let Some(next_trim_time) = self.next_trim_time(state.clock(), SPACING_MS)
+            && self.due.is_none_or(|due| next_trim_time < due)
         {
-            self.set_due(state, room, Some(look_at));
+            self.set_trim_timer(state, room, Some(next_trim_time));
         }
     }
 
-    fn set_due(&mut self, state: &mut State<'_>, room: RoomUid, due: Option<Timestamp>) {
+    fn set_trim_timer(&mut self, state: &mut State<'_>, room: RoomUid, due: Option<Timestamp>) {
         if let Some(due) = self.due {
             state.unschedule(due, &Due::Trim(room));
         }
@@ -90,8 +94,8 @@ pub(crate) fn set_retention(
 ) -> Result<(), TableError> {
     let mut log = state.message_log(room)?;
     log.retention = retention;
-    let look_at = log.look_at(state.clock(), SPACING_MS);
-    log.set_due(state, room, look_at);
+    let next_trim_time = log.next_trim_time(state.clock(), SPACING_MS);
+    log.set_trim_timer(state, room, next_trim_time);
     state.set_message_log(room, log);
     Ok(())
 }

@@ -142,7 +142,12 @@ impl Queue {
     }
 
     /// Loads a queue by name. If the queue is missing and `create` is true, prepares a new queue.
-    pub fn find_for(state: &mut State<'_>, room: RoomUid, name: &QueueName, create: bool) -> Result<Queue, ApplyError> {
+    pub fn find_queue_or_create_if(
+        state: &mut State<'_>,
+        room: RoomUid,
+        name: &QueueName,
+        create: bool,
+    ) -> Result<Queue, ApplyError> {
         if create { Queue::find_or_begin(state, room, name) } else { Queue::find(state, room, name) }
     }
 
@@ -166,12 +171,12 @@ impl Queue {
     /// Stores the changes as one new revision of the room.
     pub fn store(self, state: &mut State<'_>) -> Result<Revision, TableError> {
         let revision = state.next_revision(self.room)?;
-        self.store_at(state, revision)?;
+        self.store_at_revision(state, revision)?;
         Ok(revision)
     }
 
     /// Stores the changes as part of the given revision.
-    pub fn store_at(mut self, state: &mut State<'_>, revision: Revision) -> Result<(), TableError> {
+    pub fn store_at_revision(mut self, state: &mut State<'_>, revision: Revision) -> Result<(), TableError> {
         self.header.changed = revision;
         if self.is_new {
             self.header.revision = revision;
@@ -189,16 +194,16 @@ impl Queue {
 
     /// Stores changes that are invisible to participants, without creating a revision.
     pub fn store_without_revision(mut self, state: &mut State<'_>) {
-        self.close_pack(state);
+        self.write_pending_pack(state);
         if self.wakes && self.can_deliver() {
             state.emit(Effect::QueueReady { room: self.room, queue: self.header.name.clone() });
         }
-        let is_gone = self.is_forgotten();
+        let is_gone = self.is_deleted_without_timers();
         state.set_queue(self.room, self.number, (!is_gone).then_some(self.header));
     }
 
     /// True if the queue is deleted and has no pending timers, so its header can be removed.
-    pub fn is_forgotten(&self) -> bool {
+    pub fn is_deleted_without_timers(&self) -> bool {
         self.header.standing == QueueStatus::Deleted && self.header.timers.iter().all(Option::is_none)
     }
 

@@ -29,7 +29,7 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{SessionFrame, TableError, Tables};
 
-pub(crate) use kept::{OpenOutcomes, OutcomeRange};
+pub(crate) use kept::{CurrentEntryOutcomes, OutcomeRange};
 
 /// Number of stored outcomes above which the oldest are dropped as if acknowledged. This is twice the number of
 /// unacknowledged frames that the host allows. The margin is needed because all outcomes of one log entry share a key
@@ -92,7 +92,7 @@ impl SessionRecord {
     pub fn acknowledge(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, upto: Sequence) {
         self.acknowledged = self.acknowledged.max(upto.min(self.last));
         let held = self.kept.iter().take_while(|range| range.last <= self.acknowledged).count();
-        self.drop_oldest(state, room, session, held);
+        self.drop_oldest_outcomes(state, room, session, held);
     }
 
     /// Drops the oldest stored outcomes above the limit, so the record stays bounded even if the client never
@@ -100,11 +100,11 @@ impl SessionRecord {
     fn bound(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId) {
         while self.kept.iter().map(|range| u64::from(range.count)).sum::<u64>() > MAX_STORED_OUTCOMES {
             self.acknowledged = self.acknowledged.max(self.kept[0].last);
-            self.drop_oldest(state, room, session, 1);
+            self.drop_oldest_outcomes(state, room, session, 1);
         }
     }
 
-    fn drop_oldest(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, count: usize) {
+    fn drop_oldest_outcomes(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, count: usize) {
         for range in self.kept.drain(..count) {
             state.overlay.delete(state.keys.stored_outcomes(room, session, range.first.0));
         }

@@ -17,7 +17,7 @@ use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
 use crate::overlay::Overlay;
 use crate::queue::{QueueHeader, QueueStatus};
-use crate::session::OpenOutcomes;
+use crate::session::CurrentEntryOutcomes;
 use crate::{Change, ChangeKind, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
 
 use effects::Effects;
@@ -41,7 +41,7 @@ pub(crate) struct State<'a> {
     endings_saved: Endings,
     records: Records,
     /// Outcomes of this entry, by session.
-    open_outcomes: BTreeMap<(RoomUid, SessionId), OpenOutcomes>,
+    open_outcomes: BTreeMap<(RoomUid, SessionId), CurrentEntryOutcomes>,
     effects: Effects,
     /// Participant and session on whose behalf the current command runs.
     actor: Actor,
@@ -116,7 +116,7 @@ impl<'a> State<'a> {
         self.shard_saved = self.shard;
         self.endings_saved = self.endings;
         self.records.savepoint();
-        self.effects.drop_command();
+        self.effects.discard_command_effects();
     }
 
     pub fn rollback(&mut self) {
@@ -124,19 +124,19 @@ impl<'a> State<'a> {
         self.shard = self.shard_saved;
         self.endings = self.endings_saved;
         self.records.rollback();
-        self.effects.drop_command();
+        self.effects.discard_command_effects();
     }
 
     /// Accepts the current command's changes and effects. Changes until the next savepoint cannot be rolled back.
     pub fn keep(&mut self) {
         self.overlay.keep();
         self.records.keep();
-        self.effects.keep_command(&self.actor);
+        self.effects.commit_command_effects(&self.actor);
     }
 
     /// Begins work that cannot be refused, so no savepoint is opened.
     pub fn begin_without_savepoint(&mut self) {
-        self.effects.drop_command();
+        self.effects.discard_command_effects();
     }
 
     /// Writes all cached records to the overlay and clears the cache, so that overlay scans see every change.
@@ -190,7 +190,7 @@ impl<'a> State<'a> {
     }
 
     /// Attributes the current command to `participant`, regardless of the command's origin.
-    pub fn act_as(&mut self, participant: &ParticipantName) {
+    pub fn attribute_command_to(&mut self, participant: &ParticipantName) {
         if self.actor.participant.as_ref() != Some(participant) {
             self.actor.participant = Some(participant.clone());
         }
@@ -221,7 +221,7 @@ impl<'a> State<'a> {
     }
 
     /// Returns the outcomes that the current entry has produced for a session so far.
-    pub fn open_outcomes(&mut self, room: RoomUid, session: SessionId) -> &mut OpenOutcomes {
+    pub fn open_outcomes(&mut self, room: RoomUid, session: SessionId) -> &mut CurrentEntryOutcomes {
         self.open_outcomes.entry((room, session)).or_default()
     }
 
@@ -235,14 +235,14 @@ impl<'a> State<'a> {
     }
 
     /// Returns up to `limit` timers whose deadlines the clock has reached, earliest first.
-    pub fn due_now(&self, limit: usize) -> Result<Vec<(Timestamp, Due)>, TableError> {
+    pub fn timers_due_now(&self, limit: usize) -> Result<Vec<(Timestamp, Due)>, TableError> {
         let to = self.keys.due_from(self.clock().plus_ms(1));
         let pairs = self.overlay.scan(&self.keys.due_from(self.shard.due_from), &to);
-        pairs.take(limit).map(|pair| self.keys.parse_due(&pair?.0)).collect()
+        pairs.take(limit).map(|pair| self.keys.parse_timer_key(&pair?.0)).collect()
     }
 
     /// Records that no timer has a deadline before `due_from`.
-    pub fn set_due_from(&mut self, due_from: Timestamp) {
+    pub fn set_earliest_timer_bound(&mut self, due_from: Timestamp) {
         self.shard.due_from = due_from;
     }
 }

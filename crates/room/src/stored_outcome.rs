@@ -45,14 +45,14 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             writer.varint(room.number.0);
             writer.revision(*revision);
         }
-        Outcome::RoomUpdated { revision } => write_revision(writer, ROOM_UPDATED, *revision),
-        Outcome::RoomDeleted { revision } => write_revision(writer, ROOM_DELETED, *revision),
-        Outcome::Pushed { revision } => write_revision(writer, PUSHED, *revision),
-        Outcome::DocumentRenamed { revision } => write_revision(writer, DOCUMENT_RENAMED, *revision),
-        Outcome::DocumentDeleted { revision } => write_revision(writer, DOCUMENT_DELETED, *revision),
-        Outcome::VersionCreated { revision } => write_revision(writer, VERSION_CREATED, *revision),
-        Outcome::VersionDeleted { revision } => write_revision(writer, VERSION_DELETED, *revision),
-        Outcome::Posted { revision } => write_revision(writer, POSTED, *revision),
+        Outcome::RoomUpdated { revision } => write_kind_and_revision(writer, ROOM_UPDATED, *revision),
+        Outcome::RoomDeleted { revision } => write_kind_and_revision(writer, ROOM_DELETED, *revision),
+        Outcome::Pushed { revision } => write_kind_and_revision(writer, PUSHED, *revision),
+        Outcome::DocumentRenamed { revision } => write_kind_and_revision(writer, DOCUMENT_RENAMED, *revision),
+        Outcome::DocumentDeleted { revision } => write_kind_and_revision(writer, DOCUMENT_DELETED, *revision),
+        Outcome::VersionCreated { revision } => write_kind_and_revision(writer, VERSION_CREATED, *revision),
+        Outcome::VersionDeleted { revision } => write_kind_and_revision(writer, VERSION_DELETED, *revision),
+        Outcome::Posted { revision } => write_kind_and_revision(writer, POSTED, *revision),
         Outcome::DocumentReady { document, created, revision } => {
             writer.u8(DOCUMENT_READY);
             writer.varint(document.0.into());
@@ -72,20 +72,20 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             writer.revision(*revision);
             write_codes(writer, results.iter().map(|result| delivery_code(*result)).collect());
         }
-        Outcome::QueueConfigured { revision } => write_revision(writer, QUEUE_CONFIGURED, *revision),
-        Outcome::QueueDeleted { revision } => write_revision(writer, QUEUE_DELETED, *revision),
+        Outcome::QueueConfigured { revision } => write_kind_and_revision(writer, QUEUE_CONFIGURED, *revision),
+        Outcome::QueueDeleted { revision } => write_kind_and_revision(writer, QUEUE_DELETED, *revision),
         Outcome::ItemsCancelled { results, revision } => {
             writer.u8(ITEMS_CANCELLED);
             writer.revision(*revision);
             write_codes(writer, results.iter().map(|result| cancel_code(*result)).collect());
         }
         Outcome::ItemsMoved { moved: count, left, revision } => {
-            write_revision(writer, ITEMS_MOVED, *revision);
+            write_kind_and_revision(writer, ITEMS_MOVED, *revision);
             writer.varint(*count);
             writer.varint(*left);
         }
         Outcome::ItemsPurged { purged: count, left, revision } => {
-            write_revision(writer, ITEMS_PURGED, *revision);
+            write_kind_and_revision(writer, ITEMS_PURGED, *revision);
             writer.varint(*count);
             writer.varint(*left);
         }
@@ -100,7 +100,7 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
     Ok(())
 }
 
-fn write_revision(writer: &mut Writer, kind: u8, revision: Revision) {
+fn write_kind_and_revision(writer: &mut Writer, kind: u8, revision: Revision) {
     writer.u8(kind);
     writer.revision(revision);
 }
@@ -137,13 +137,13 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
         }
         SETTLED => {
             let revision = reader.revision()?;
-            Outcome::Settled { results: read_codes(&mut reader, delivery_of)?, revision }
+            Outcome::Settled { results: read_codes(&mut reader, delivery_result_from_code)?, revision }
         }
         QUEUE_CONFIGURED => Outcome::QueueConfigured { revision: reader.revision()? },
         QUEUE_DELETED => Outcome::QueueDeleted { revision: reader.revision()? },
         ITEMS_CANCELLED => {
             let revision = reader.revision()?;
-            Outcome::ItemsCancelled { results: read_codes(&mut reader, cancel_of)?, revision }
+            Outcome::ItemsCancelled { results: read_codes(&mut reader, cancel_result_from_code)?, revision }
         }
         ITEMS_MOVED => {
             let revision = reader.revision()?;
@@ -204,7 +204,7 @@ fn delivery_code(result: DeliveryResult) -> u8 {
     }
 }
 
-fn delivery_of(code: u8) -> Option<DeliveryResult> {
+fn delivery_result_from_code(code: u8) -> Option<DeliveryResult> {
     [DeliveryResult::Done, DeliveryResult::AlreadyDone, DeliveryResult::Stale]
         .into_iter()
         .find(|result| delivery_code(*result) == code)
@@ -218,7 +218,7 @@ fn cancel_code(result: CancelResult) -> u8 {
     }
 }
 
-fn cancel_of(code: u8) -> Option<CancelResult> {
+fn cancel_result_from_code(code: u8) -> Option<CancelResult> {
     [CancelResult::Cancelled, CancelResult::Gone, CancelResult::InFlight]
         .into_iter()
         .find(|result| cancel_code(*result) == code)
@@ -388,14 +388,14 @@ mod tests {
     #[test]
     fn outcome_encoding_is_stable() {
         let acked = Outcome::Settled {
-            results: [1, 2, 3, 1, 2].into_iter().filter_map(delivery_of).collect(),
+            results: [1, 2, 3, 1, 2].into_iter().filter_map(delivery_result_from_code).collect(),
             revision: Revision(9),
         };
         assert_eq!(&encode(&acked).unwrap()[..], [5, 9, 5, 0b01_11_10_01, 2]);
         let sent = Outcome::Sent { first_item: 3, revision: Revision(9), duplicates: vec![1, 9] };
         assert_eq!(&encode(&sent).unwrap()[..], [12, 3, 9, 2, 0b10, 0b10]);
         let cancelled = Outcome::ItemsCancelled {
-            results: [1, 2, 3].into_iter().filter_map(cancel_of).collect(),
+            results: [1, 2, 3].into_iter().filter_map(cancel_result_from_code).collect(),
             revision: Revision(9),
         };
         assert_eq!(&encode(&cancelled).unwrap()[..], [14, 9, 3, 0b11_10_01]);

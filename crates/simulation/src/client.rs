@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use conclave_auth::{OpenRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
 use conclave_client::Client;
 use conclave_cluster::{ClusterTable, MetaClient, TableClient};
 use conclave_types::Clock;
@@ -114,7 +114,7 @@ fn mint(table: &ClusterTable, participant: usize, clock: &MachineClock) -> Resul
     let spec = TokenSpec {
         participant: format!("participant-{participant}").parse()?,
         role: Role::default(),
-        rooms: OpenRooms::All,
+        rooms: AccessibleRooms::All,
         rights: Rights::admin(),
         lifetime: TOKEN_LIFETIME,
     };

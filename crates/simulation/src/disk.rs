@@ -43,7 +43,7 @@ impl Disk {
 
     /// Returns the storage engine for a newly started host process.
     pub fn engine_of_process(&self) -> Arc<dyn Engine> {
-        self.faults.begin_process();
+        self.faults.simulate_restart();
         Arc::new(FaultyEngine { engine: self.engine.clone(), faults: self.faults.clone() })
     }
 
@@ -58,8 +58,8 @@ impl Disk {
     }
 
     /// True once a write by the current process has failed because the disk is full.
-    pub fn has_refused(&self) -> bool {
-        self.faults.has_refused()
+    pub fn has_failed_a_write(&self) -> bool {
+        self.faults.has_failed_a_write()
     }
 
     pub fn set_pace(&self, change: impl FnOnce(&mut Pace)) {
@@ -82,11 +82,11 @@ impl Disk {
     /// Spawns the log writer and the log syncer as tasks, which end with the simulated process.
     pub fn drive(self: Arc<Self>, mut writer: LogWriter, mut syncer: LogSyncer) {
         let disk = self.clone();
-        tokio::spawn(async move { while disk.goes_on(writer.step().await) {} });
+        tokio::spawn(async move { while disk.should_continue_after(writer.step().await) {} });
         tokio::spawn(async move {
             while syncer.gather().await {
                 self.spin().await;
-                if !self.goes_on(syncer.sync()) {
+                if !self.should_continue_after(syncer.sync()) {
                     return;
                 }
             }
@@ -102,12 +102,12 @@ impl Disk {
         let _ = pace.wait_for(|pace| !pace.hangs).await;
     }
 
-    fn goes_on(&self, step: Step) -> bool {
+    fn should_continue_after(&self, step: Step) -> bool {
         match step {
             Step::Done => true,
             Step::Closed => false,
             // A write that fails on a full disk is expected, so do not panic. The fault injector will stop the process.
-            Step::Fatal(_) if self.has_refused() => false,
+            Step::Fatal(_) if self.has_failed_a_write() => false,
             Step::Fatal(reason) => panic!("a memory engine failed: {reason}"),
         }
     }

@@ -42,7 +42,7 @@ impl Invariants {
                 found.extend(order::check(&observation));
                 // Ignore a replica's fatal error if its disk is full. That error is expected, and the fault injector is
                 // about to stop the process.
-                let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_refused());
+                let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_failed_a_write());
                 found.extend(
                     broken.map(|reason| {
                         format!("{}, group {}: the replica broke: {reason}", machine.name, replica.group.0)

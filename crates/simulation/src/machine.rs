@@ -84,7 +84,7 @@ impl Machine {
         let (sender, mut orders) = mpsc::channel(MAX_ORDERS);
         *self.orders.lock() = Some(sender);
         let host = match self.start().await {
-            Err(_) if self.disk.has_refused() => return std::future::pending().await,
+            Err(_) if self.disk.has_failed_a_write() => return std::future::pending().await,
             started => started?,
         };
         let mut failure = host.failure();
@@ -94,7 +94,7 @@ impl Machine {
             let order = tokio::select! {
                 order = orders.recv() => order,
                 failed = failure.wait_for(Option::is_some) => {
-                    if self.disk.has_refused() {
+                    if self.disk.has_failed_a_write() {
                         return std::future::pending().await;
                     }
                     let failed = failed.ok().and_then(|failed| failed.clone());
@@ -104,7 +104,7 @@ impl Machine {
             match order {
                 Some(Order::Transfer(which)) => {
                     let groups = running.host.lock().as_ref().map(Host::groups).unwrap_or_default();
-                    let led: Vec<_> = groups.into_iter().filter(is_led).collect();
+                    let led: Vec<_> = groups.into_iter().filter(is_leader_of_group).collect();
                     if let Some(group) = led.get(which % led.len().max(1)).cloned() {
                         // The transfer may fail if no follower is ready, which is acceptable.
                         tokio::spawn(async move { group.transfer_leader().await });
@@ -184,6 +184,6 @@ impl Machine {
     }
 }
 
-fn is_led(group: &Group) -> bool {
+fn is_leader_of_group(group: &Group) -> bool {
     matches!(group.status().leadership, Leadership::Leader { .. })
 }

@@ -105,7 +105,7 @@ impl Nemesis {
 
     /// Heals expired faults and injects the next fault if it is due.
     pub fn act(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
-        self.follow_up(sim, now, faults);
+        self.advance_active_faults(sim, now, faults);
         if now < self.next {
             return;
         }
@@ -131,15 +131,15 @@ impl Nemesis {
                 active.ends = now;
             }
         }
-        self.follow_up(sim, now, faults);
+        self.advance_active_faults(sim, now, faults);
     }
 
     /// Returns true if no fault is active.
-    pub fn is_calm(&self) -> bool {
+    pub fn has_no_active_fault(&self) -> bool {
         self.active.is_empty()
     }
 
-    fn follow_up(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
+    fn advance_active_faults(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
         let mut left = Vec::new();
         for mut active in std::mem::take(&mut self.active) {
             if self.is_over(sim, &mut active, now) {
@@ -185,7 +185,7 @@ impl Nemesis {
                 // have just succeeded.
                 if is_down || self.dice.roll(2) == 0 {
                     if !is_down {
-                        self.take_down(sim, host);
+                        self.crash_host(sim, host);
                     }
                     active.ends = now + self.dice.time(DOWN_FOR);
                     active.harm = FaultState::Down { hosts: vec![host], again: 0 };
@@ -207,7 +207,7 @@ impl Nemesis {
             FaultState::Up { hosts, again } => {
                 let (hosts, again) = (hosts.clone(), *again);
                 for host in &hosts {
-                    self.take_down(sim, *host);
+                    self.crash_host(sim, *host);
                 }
                 active.ends = now + Duration::from_millis(10) + self.dice.time(DOWN_FOR);
                 active.harm = FaultState::Down { hosts, again };
@@ -225,7 +225,7 @@ impl Nemesis {
     /// Stops a host whose disk rejected a write, and restarts it after a delay.
     fn supervise(&self, sim: &mut Sim<'_>, host: usize, start_at: &mut Option<Duration>, now: Duration) {
         let machine = &self.machines[host];
-        if start_at.is_none() && machine.disk.has_refused() {
+        if start_at.is_none() && machine.disk.has_failed_a_write() {
             sim.crash(machine.name.as_str());
             machine.forget_process();
             machine.disk.lose_process();
@@ -237,7 +237,7 @@ impl Nemesis {
         }
     }
 
-    fn take_down(&mut self, sim: &mut Sim<'_>, host: usize) {
+    fn crash_host(&mut self, sim: &mut Sim<'_>, host: usize) {
         let machine = &self.machines[host];
         machine.forget_process();
         sim.crash(machine.name.as_str());
@@ -257,7 +257,7 @@ impl Nemesis {
             Kind::Crash | Kind::CrashLeader | Kind::CrashMajority | Kind::CrashAll | Kind::Storm => {
                 let hosts = self.victims(kind, free)?;
                 for host in &hosts {
-                    self.take_down(sim, *host);
+                    self.crash_host(sim, *host);
                 }
                 let again = if kind == Kind::Storm { 1 + self.dice.roll(STORM) } else { 0 };
                 FaultState::Down { hosts, again }

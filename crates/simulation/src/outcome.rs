@@ -123,7 +123,7 @@ impl Outcome {
         };
     }
 
-    pub fn take_history(&mut self, history: History) {
+    pub fn record_history(&mut self, history: History) {
         for (kind, outcomes) in &Tally::of(&history).operations {
             self.operations.insert((*kind).to_owned(), [outcomes.ok, outcomes.refused, outcomes.unknown]);
         }

@@ -114,7 +114,7 @@ impl World {
         // process. After three name collisions it draws from the seeded random generator, and parallel processes would
         // then change this run's random choices.
         let prefix = format!("conclave-simulation-{:010}-", std::process::id());
-        let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(fast_folder())?;
+        let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(tmpfs_or_temp_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
         let mut machines = Vec::new();
         for (host, name) in hosts.iter().enumerate() {
@@ -173,7 +173,7 @@ impl World {
         let drained = self.until(STARTUP_TIMEOUT, |world| {
             let now = world.sim.elapsed();
             world.nemesis.heal(&mut world.sim, now, &faults);
-            world.nemesis.is_calm().then_some(())
+            world.nemesis.has_no_active_fault().then_some(())
         })?;
         if drained.is_none() {
             return Err(anyhow!("the nemesis could not heal what it did"));
@@ -302,7 +302,7 @@ impl World {
         outcome.faults = self.nemesis.counts.iter().map(|(kind, count)| (kind.name().to_owned(), *count)).collect();
         outcome.expired = self.expired;
         if let Some(history) = self.history.take() {
-            outcome.take_history(history);
+            outcome.record_history(history);
         }
     }
 }
@@ -329,7 +329,7 @@ fn stalled(history: &History, healed: u64) -> Vec<String> {
 }
 
 /// Returns a tmpfs folder if there is one, because hosts fsync their identity files and real disks are not under test.
-fn fast_folder() -> std::path::PathBuf {
+fn tmpfs_or_temp_folder() -> std::path::PathBuf {
     let shared = std::path::PathBuf::from("/dev/shm");
     if shared.is_dir() { shared } else { std::env::temp_dir() }
 }

@@ -31,7 +31,7 @@ use crate::RocksOptions;
 use crate::errors::{failed, open_failed};
 use crate::manifest::{self, Manifest};
 use crate::staging::{RocksStaging, StagingFolder};
-use crate::synced_sequence::{Synced, SyncedSequence};
+use crate::synced_sequence::{Synced, SyncedPositionFile};
 use crate::wal::{self, Wal};
 
 /// Minimum number of deletions in a memtable for which `reclaim` starts a flush.
@@ -56,7 +56,7 @@ pub struct RocksEngine {
     measured: Mutex<Measured>,
     /// True after RocksDB rejected a write whose record is already in the WAL.
     failed: AtomicBool,
-    synced: Mutex<SyncedMark>,
+    synced: Mutex<SyncedPositionRecorder>,
     damage: Arc<Damage>,
     syncs: AtomicU64,
     wal_bytes: AtomicU64,
@@ -66,8 +66,8 @@ pub struct RocksEngine {
 
 /// The `SYNCED` file, which records how far the WAL and RocksDB's manifest are durable, and the tracker that supplies
 /// the manifest's length.
-struct SyncedMark {
-    record: SyncedSequence,
+struct SyncedPositionRecorder {
+    record: SyncedPositionFile,
     manifest: Manifest,
     /// RocksDB's super version number when the manifest was last read.
     version: Option<u64>,
@@ -97,7 +97,7 @@ impl RocksEngine {
         check_processor()?;
         std::fs::create_dir_all(folder)
             .map_err(|error| EngineError::Open(format!("cannot create {}: {error}", folder.display())))?;
-        let record = SyncedSequence::open(folder)?;
+        let record = SyncedPositionFile::open(folder)?;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let database = options.database(&cache);
         let families = Family::ALL.map(|family| options.family(family, &cache));
@@ -127,7 +127,7 @@ impl RocksEngine {
             segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
             failed: AtomicBool::new(false),
-            synced: Mutex::new(SyncedMark { record, manifest, version: None }),
+            synced: Mutex::new(SyncedPositionRecorder { record, manifest, version: None }),
             damage,
             syncs: AtomicU64::new(0),
             wal_bytes: AtomicU64::new(0),

@@ -26,7 +26,7 @@ const READ_BYTES: usize = 64 << 10;
 
 /// Identifies a prefix of one manifest by file number, length and checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ManifestMark {
+pub struct ManifestPosition {
     pub number: u64,
     pub length: u64,
     pub checksum: u32,
@@ -38,7 +38,7 @@ pub struct Manifest {
     /// Inode of `CURRENT`, which is replaced when another manifest takes over.
     current: u64,
     file: File,
-    mark: ManifestMark,
+    mark: ManifestPosition,
 }
 
 impl Manifest {
@@ -47,18 +47,23 @@ impl Manifest {
         let current = fs::metadata(folder.join(CURRENT))?.ino();
         // Sync the folder, so that `CURRENT` is durable before its manifest number is recorded elsewhere.
         File::open(folder)?.sync_all()?;
-        let number = in_use(folder)?.ok_or_else(|| io::Error::other("CURRENT names no manifest"))?;
+        let number = current_manifest_number(folder)?.ok_or_else(|| io::Error::other("CURRENT names no manifest"))?;
         let file = File::open(path(folder, number))?;
-        Ok(Manifest { folder: folder.to_owned(), current, file, mark: ManifestMark { number, ..Default::default() } })
+        Ok(Manifest {
+            folder: folder.to_owned(),
+            current,
+            file,
+            mark: ManifestPosition { number, ..Default::default() },
+        })
     }
 
     /// Returns the manifest's length and checksum as of the last `mark` call, without reading the file.
-    pub fn known(&self) -> ManifestMark {
+    pub fn known(&self) -> ManifestPosition {
         self.mark
     }
 
     /// Syncs the manifest and returns its current length and checksum.
-    pub fn mark(&mut self) -> io::Result<ManifestMark> {
+    pub fn mark(&mut self) -> io::Result<ManifestPosition> {
         if fs::metadata(self.folder.join(CURRENT))?.ino() != self.current {
             *self = Manifest::follow(&self.folder)?;
         }
@@ -75,9 +80,9 @@ impl Manifest {
 
 /// Checks the current manifest against the recorded length and checksum. A manifest with a higher number is accepted
 /// unchecked.
-pub fn check(folder: &Path, mark: &ManifestMark) -> Result<(), EngineError> {
+pub fn check(folder: &Path, mark: &ManifestPosition) -> Result<(), EngineError> {
     let failed = |error: io::Error| EngineError::Io(format!("the manifest in {}: {error}", folder.display()));
-    let Some(number) = in_use(folder).map_err(failed)? else {
+    let Some(number) = current_manifest_number(folder).map_err(failed)? else {
         return Err(EngineError::Damaged(format!("{} names no manifest", folder.join(CURRENT).display())));
     };
     let path = path(folder, number);
@@ -109,7 +114,7 @@ pub fn has_database(folder: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
         let name = name.to_string_lossy();
-        let is_later_manifest = || manifest_number(&name).is_some_and(|number| number != FIRST);
+        let is_later_manifest = || parse_manifest_number(&name).is_some_and(|number| number != FIRST);
         let is_log = || name.ends_with(".log") || name.starts_with(wal::PREFIX);
         if name == CURRENT || name.ends_with(".sst") || is_log() || is_later_manifest() {
             return Ok(true);
@@ -119,15 +124,17 @@ pub fn has_database(folder: &Path) -> io::Result<bool> {
 }
 
 /// Returns the number of the manifest that RocksDB's `CURRENT` file names, if it names one.
-fn in_use(folder: &Path) -> io::Result<Option<u64>> {
+fn current_manifest_number(folder: &Path) -> io::Result<Option<u64>> {
     match fs::read(folder.join(CURRENT)) {
-        Ok(content) => Ok(str::from_utf8(&content).ok().and_then(|name| manifest_number(name.strip_suffix('\n')?))),
+        Ok(content) => {
+            Ok(str::from_utf8(&content).ok().and_then(|name| parse_manifest_number(name.strip_suffix('\n')?)))
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-fn manifest_number(name: &str) -> Option<u64> {
+fn parse_manifest_number(name: &str) -> Option<u64> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }
 

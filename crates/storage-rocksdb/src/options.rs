@@ -160,19 +160,19 @@ impl RocksOptions {
     }
 
     pub(crate) fn family(&self, family: Family, cache: &Cache) -> ColumnFamilyDescriptor {
-        ColumnFamilyDescriptor::new(family.name(), self.tables_of(family, cache))
+        ColumnFamilyDescriptor::new(family.name(), self.family_table_options(family, cache))
     }
 
     /// Returns the column family that stores the last WAL record number; see `engine::progress`.
     pub(crate) fn progress_family(&self) -> ColumnFamilyDescriptor {
         let mut options = Options::default();
         options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
-        without_stalls(&mut options);
+        disable_stalls_and_auto_flushes(&mut options);
         ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options)
     }
 
     /// Returns the options for a family's SST files, both those that RocksDB writes and staged ones.
-    pub(crate) fn tables_of(&self, family: Family, cache: &Cache) -> Options {
+    pub(crate) fn family_table_options(&self, family: Family, cache: &Cache) -> Options {
         let mut options = Options::default();
         // Use LZ4 for the bottom level too. It holds most of a small store, and zstd there cost a tenth of a busy
         // host's CPU.
@@ -182,15 +182,15 @@ impl RocksOptions {
         let mut tables = tables(cache);
         // Only the state family needs bloom filters: the others are scanned from known keys.
         if family == Family::State {
-            self.tune_state(&mut options);
+            self.configure_state_family(&mut options);
             tables.set_bloom_filter(10.0, false);
         }
-        without_stalls(&mut options);
+        disable_stalls_and_auto_flushes(&mut options);
         options.set_block_based_table_factory(&tables);
         options
     }
 
-    fn tune_state(&self, options: &mut Options) {
+    fn configure_state_family(&self, options: &mut Options) {
         options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
         let (no_window, no_count) = (0, 0);
@@ -209,7 +209,7 @@ fn background_env() -> Env {
 }
 
 /// Disables RocksDB's automatic flushes and its write stalls.
-fn without_stalls(options: &mut Options) {
+fn disable_stalls_and_auto_flushes(options: &mut Options) {
     options.set_write_buffer_size(UNREACHED_BYTES);
     options.set_max_write_buffer_number(UNREACHED_MEMTABLES);
     options.set_level_zero_slowdown_writes_trigger(UNREACHED_FILES);

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_storage::{Engine, EngineError, Family, KeyRange, StagedOrder, Staging, WriteBatch};
+use conclave_storage::{Engine, EngineError, Family, KeyRange, StagedKeyValidator, Staging, WriteBatch};
 use parking_lot::Mutex;
 use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, SstFileWriter};
 use self_cell::self_cell;
@@ -65,7 +65,7 @@ fn failed(action: &str, path: &Path, error: &io::Error) -> EngineError {
 pub struct RocksStaging {
     engine: Arc<RocksEngine>,
     family: Family,
-    order: StagedOrder,
+    order: StagedKeyValidator,
     gathered: StagedData,
 }
 
@@ -79,7 +79,7 @@ impl RocksStaging {
     pub fn new(engine: Arc<RocksEngine>, family: Family, range: KeyRange) -> Self {
         let mut batch = WriteBatch::new();
         batch.delete_range(family, range.clone());
-        RocksStaging { engine, family, order: StagedOrder::new(range), gathered: StagedData::Batch(batch) }
+        RocksStaging { engine, family, order: StagedKeyValidator::new(range), gathered: StagedData::Batch(batch) }
     }
 }
 
@@ -199,7 +199,7 @@ impl Files {
 
     fn open(&mut self, engine: &RocksEngine, from: &[u8]) -> Result<(), EngineError> {
         let path = self.folder.join(format!("{:06}.sst", self.closed.len()));
-        let mut options = engine.options.tables_of(self.family, &engine.cache);
+        let mut options = engine.options.family_table_options(self.family, &engine.cache);
         // Sync incrementally, so that the file's final sync is short.
         options.set_bytes_per_sync(engine.options.bytes_per_sync);
         let writer = TableWriter::new(options, |options| SstFileWriter::create(options));

@@ -15,7 +15,7 @@ use std::path::Path;
 
 use conclave_storage::EngineError;
 
-use crate::manifest::{self, ManifestMark};
+use crate::manifest::{self, ManifestPosition};
 
 const FILE_NAME: &str = "SYNCED";
 
@@ -28,7 +28,7 @@ const RECORD_BYTES: usize = 36;
 const CONTENT_BYTES: usize = RECORD_BYTES - 4;
 const FORMAT: u32 = 3;
 
-pub struct SyncedSequence {
+pub struct SyncedPositionFile {
     file: File,
     recorded: Synced,
 }
@@ -38,16 +38,16 @@ pub struct SyncedSequence {
 pub struct Synced {
     /// Number of synced WAL records since the store was created.
     pub sequence: u64,
-    pub manifest: ManifestMark,
+    pub manifest: ManifestPosition,
 }
 
-impl SyncedSequence {
+impl SyncedPositionFile {
     /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. Fails if the manifest does
     /// not match the recorded one.
     pub fn open(folder: &Path) -> Result<Self, EngineError> {
         let path = folder.join(FILE_NAME);
         let record = match File::open(&path).and_then(|file| read(&file)) {
-            Ok(record) if is_other_format(&record) => {
+            Ok(record) if has_other_format_version(&record) => {
                 return Err(EngineError::Open(format!(
                     "{} was written by another version, in a format that this one does not know",
                     folder.display()
@@ -100,7 +100,7 @@ impl SyncedSequence {
         let file = OpenOptions::new().write(true).open(path)?;
         // Sync once per process, so that the position written by the previous process is durable.
         file.sync_data()?;
-        Ok(SyncedSequence { file, recorded })
+        Ok(SyncedPositionFile { file, recorded })
     }
 
     /// Creates the file durably before the database exists, so a database without this file has lost it.
@@ -110,7 +110,7 @@ impl SyncedSequence {
         file.write_all_at(&encode(&recorded), 0)?;
         file.sync_all()?;
         File::open(folder)?.sync_all()?;
-        Ok(SyncedSequence { file, recorded })
+        Ok(SyncedPositionFile { file, recorded })
     }
 }
 
@@ -140,7 +140,7 @@ fn encode(synced: &Synced) -> [u8; RECORD_BYTES] {
     record
 }
 
-fn is_other_format(record: &[u8]) -> bool {
+fn has_other_format_version(record: &[u8]) -> bool {
     let Some((content, checksum)) = record.split_at_checked(CONTENT_BYTES) else { return false };
     content[28..] != FORMAT.to_le_bytes() && checksum == crc32c::crc32c(content).to_le_bytes()
 }
@@ -149,7 +149,7 @@ fn decode(record: &[u8]) -> Option<Synced> {
     let record: &[u8; RECORD_BYTES] = record.try_into().ok()?;
     let number = |at: usize| Some(u64::from_le_bytes(*record[at..].first_chunk()?));
     let checksum = u32::from_le_bytes(*record[24..].first_chunk()?);
-    let manifest = ManifestMark { number: number(8)?, length: number(16)?, checksum };
+    let manifest = ManifestPosition { number: number(8)?, length: number(16)?, checksum };
     let synced = Synced { sequence: number(0)?, manifest };
     (*record == encode(&synced)).then_some(synced)
 }
@@ -179,13 +179,13 @@ mod tests {
     #[test]
     fn synced_position_survives_reopening_and_never_decreases() {
         let folder = tempfile::tempdir().unwrap();
-        let mut record = SyncedSequence::open(folder.path()).unwrap();
+        let mut record = SyncedPositionFile::open(folder.path()).unwrap();
         create_manifest(folder.path());
         record.record(synced(7)).unwrap();
         record.record(synced(3)).unwrap();
         drop(record);
 
-        let record = SyncedSequence::open(folder.path()).unwrap();
+        let record = SyncedPositionFile::open(folder.path()).unwrap();
         record.check(7).unwrap();
         assert!(matches!(record.check(6), Err(EngineError::Damaged(_))));
     }
@@ -194,14 +194,14 @@ mod tests {
     fn synced_file_with_a_bad_checksum_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         create_manifest(folder.path());
-        let whole = Synced { sequence: 7, manifest: ManifestMark { number: 1, length: 0, checksum: 0 } };
+        let whole = Synced { sequence: 7, manifest: ManifestPosition { number: 1, length: 0, checksum: 0 } };
         std::fs::write(folder.path().join(FILE_NAME), encode(&whole)).unwrap();
-        SyncedSequence::open(folder.path()).unwrap();
+        SyncedPositionFile::open(folder.path()).unwrap();
         for position in 0..RECORD_BYTES {
             let mut record = encode(&whole);
             record[position] ^= 0x10;
             std::fs::write(folder.path().join(FILE_NAME), record).unwrap();
-            assert!(matches!(SyncedSequence::open(folder.path()), Err(EngineError::Damaged(_))));
+            assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))));
         }
     }
 
@@ -215,7 +215,7 @@ mod tests {
             let checksum = crc32c::crc32c(&record[..CONTENT_BYTES]);
             record[CONTENT_BYTES..].copy_from_slice(&checksum.to_le_bytes());
             std::fs::write(folder.path().join(FILE_NAME), record).unwrap();
-            assert!(matches!(SyncedSequence::open(folder.path()), Err(EngineError::Open(_))));
+            assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Open(_))));
         }
     }
 
@@ -224,23 +224,23 @@ mod tests {
         for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "MANIFEST-000005"] {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join(file), "").unwrap();
-            assert!(matches!(SyncedSequence::open(folder.path()), Err(EngineError::Damaged(_))), "{file}");
+            assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))), "{file}");
         }
     }
 
     #[test]
     fn synced_file_without_its_database_is_refused() {
         let folder = tempfile::tempdir().unwrap();
-        SyncedSequence::open(folder.path()).unwrap().record(synced(7)).unwrap();
-        assert!(matches!(SyncedSequence::open(folder.path()), Err(EngineError::Damaged(_))));
+        SyncedPositionFile::open(folder.path()).unwrap().record(synced(7)).unwrap();
+        assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))));
     }
 
     #[test]
     fn store_opens_after_an_interrupted_first_start() {
         let folder = tempfile::tempdir().unwrap();
         File::create(folder.path().join(FILE_NAME)).unwrap();
-        SyncedSequence::open(folder.path()).unwrap();
+        SyncedPositionFile::open(folder.path()).unwrap();
         File::create(folder.path().join("MANIFEST-000001")).unwrap();
-        SyncedSequence::open(folder.path()).unwrap();
+        SyncedPositionFile::open(folder.path()).unwrap();
     }
 }

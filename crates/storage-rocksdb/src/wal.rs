@@ -140,7 +140,7 @@ impl WalFiles {
                     return Err(damaged(format!("segment {} ends at record {end} of {next}", header.segment)));
                 }
                 Some(_) => {}
-                None if records.next_record_was_synced() => {
+                None if records.first_invalid_record_was_synced() => {
                     return Err(damaged(format!("record {} is damaged, and was synced", end + 1)));
                 }
                 None => return Ok(end.max(flushed)),
@@ -152,10 +152,10 @@ impl WalFiles {
     /// Opens the WAL for writing, in a new segment. `records` is the number of records written so far, which must all
     /// be flushed to SST files.
     pub fn begin(self, records: u64) -> Result<Wal, EngineError> {
-        self.begin_with(records, File::sync_data)
+        self.begin_with_sync_function(records, File::sync_data)
     }
 
-    fn begin_with(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
+    fn begin_with_sync_function(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
         // A crash may have kept the records of a new segment but lost its header. Those stale records are in the file
         // that is used next. Record checksums cover the segment number, so skipping that segment's number makes them
         // invalid.
@@ -205,7 +205,7 @@ impl Wal {
     }
 
     /// Returns the size of the buffered records that are not yet written to a file.
-    pub fn waiting_bytes(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.tail.lock().waiting.len()
     }
 
@@ -223,7 +223,7 @@ impl Wal {
     /// Tries to start the next segment after the last synced record, and returns true on success. Fails if records were
     /// written to the current segment's file but not yet synced. The caller must first flush all earlier segments to
     /// SST files, because recovery reads only the last two segments.
-    pub fn next_segment(&self) -> bool {
+    pub fn try_start_next_segment(&self) -> bool {
         let files = self.files.lock();
         let mut tail = self.tail.lock();
         let synced = self.synced.load(Ordering::Relaxed);
@@ -232,7 +232,7 @@ impl Wal {
             return false;
         }
         let segment = tail.header.segment + 1;
-        record::move_to(&mut tail.waiting, segment, synced + 1);
+        record::rechecksum_for_segment(&mut tail.waiting, segment, synced + 1);
         tail.header = Header { segment, records: synced, needs_previous: true };
         tail.position = HEADER_BLOCK;
         self.segment_bytes.store(tail.waiting.len() as u64, Ordering::Relaxed);

@@ -101,7 +101,7 @@ impl Running {
     }
 
     /// Returns a copy of the store as a power cut during the second sync would leave it.
-    fn after_power_cut(&self) -> TempDir {
+    fn copy_after_power_cut(&self) -> TempDir {
         let after = copy(self.folder.path());
         fs::write(after.path().join("SYNCED"), &self.record).unwrap();
         after
@@ -125,7 +125,7 @@ fn power_cut_keeps_a_prefix_of_writes_including_all_synced_ones() {
     let (synced, written) = (running.synced, running.written);
     let mut kept = Vec::new();
     for step in 0..=8 {
-        let after = running.after_power_cut();
+        let after = running.copy_after_power_cut();
         cut(after.path(), synced + (written - synced) * step / 8);
         kept.push(prefix(&open(after.path()).unwrap(), 100));
     }
@@ -162,7 +162,7 @@ fn store_whose_wal_is_truncated_before_the_synced_position_fails_to_open() {
     let running = Running::new();
     let synced = running.synced;
     for length in [0, synced / 2, synced - 1] {
-        let after = running.after_power_cut();
+        let after = running.copy_after_power_cut();
         cut(after.path(), length);
         for attempt in 1..=2 {
             let refused = open(after.path()).err();
@@ -179,7 +179,7 @@ fn store_with_corruption_in_synced_wal_records_fails_to_open() {
     let running = Running::new();
     let synced = running.synced;
     for position in [10, synced / 2, synced - 50] {
-        let after = running.after_power_cut();
+        let after = running.copy_after_power_cut();
         flip_bit(after.path(), position);
         let refused = open(after.path()).err();
         assert!(matches!(refused, Some(EngineError::Damaged(_))), "bit at {position} of {synced}: {refused:?}");
@@ -189,7 +189,7 @@ fn store_with_corruption_in_synced_wal_records_fails_to_open() {
 #[test]
 fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
     let running = Running::new();
-    let after = running.after_power_cut();
+    let after = running.copy_after_power_cut();
     flip_bit(after.path(), (running.synced + running.written) / 2);
     let kept = prefix(&open(after.path()).unwrap(), 100);
     assert!((50..100).contains(&kept), "{kept}");
@@ -201,10 +201,10 @@ fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     running.engine.sync().unwrap();
-    let whole = running.after_power_cut();
+    let whole = running.copy_after_power_cut();
     assert_eq!(prefix(&open(whole.path()).unwrap(), 110), 110);
     for position in [running.synced + 10, (running.synced + running.written) / 2, running.written - 10] {
-        let after = running.after_power_cut();
+        let after = running.copy_after_power_cut();
         flip_bit(after.path(), position);
         let refused = open(after.path()).err();
         assert!(matches!(refused, Some(EngineError::Damaged(_))), "bit at {position}: {refused:?}");
@@ -214,7 +214,7 @@ fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
 #[test]
 fn lost_synced_writes_are_still_detected_after_power_cut_recovery() {
     let running = Running::new();
-    let after = running.after_power_cut();
+    let after = running.copy_after_power_cut();
     cut(after.path(), running.synced);
     let engine = open(after.path()).unwrap();
     (50..60).for_each(|number| write(&engine, number));

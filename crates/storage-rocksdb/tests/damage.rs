@@ -77,7 +77,7 @@ impl Sample {
         }
         engine.sync().unwrap();
         write(&engine, 800..807, &mut synced);
-        let sample = Sample { folder: at_rest(&engine, running.path()), synced };
+        let sample = Sample { folder: copy_when_idle(&engine, running.path()), synced };
         assert_eq!(sample.files("WAL-").len(), 3, "{:?}", sample.files(""));
         assert!(sample.files(".sst").len() >= 5, "{:?}", sample.files(""));
         sample
@@ -105,7 +105,7 @@ impl Sample {
             Err(other) => panic!("{}: {other}", what()),
         };
         match contents(&engine) {
-            Ok(found) => self.assert_sound(&found, &what()),
+            Ok(found) => self.assert_equals_synced_data(&found, &what()),
             Err(EngineError::Damaged(_)) => {
                 assert!(verdict.reported().is_some(), "{} was not reported", what());
                 return true;
@@ -122,7 +122,7 @@ impl Sample {
         false
     }
 
-    fn assert_sound(&self, found: &Contents, what: &str) {
+    fn assert_equals_synced_data(&self, found: &Contents, what: &str) {
         assert!(*found == self.synced, "{what}: {} pairs instead of {}", found.len(), self.synced.len());
     }
 }
@@ -164,7 +164,7 @@ fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
 }
 
 /// Copies the store once all writes are synced and the folder holds no unfinished or obsolete SST file.
-fn at_rest(engine: &RocksEngine, folder: &Path) -> TempDir {
+fn copy_when_idle(engine: &RocksEngine, folder: &Path) -> TempDir {
     let begun = Instant::now();
     loop {
         assert!(begun.elapsed() < Duration::from_secs(20), "tables come and go");
@@ -194,7 +194,7 @@ fn copy(folder: &Path) -> TempDir {
     }
 }
 
-fn write_one(engine: &RocksEngine, family: Family, number: u32, contents: &mut Contents) {
+fn write_numbered_key(engine: &RocksEngine, family: Family, number: u32, contents: &mut Contents) {
     let mut batch = WriteBatch::new();
     let key = [&[1][..], &number.to_be_bytes()].concat();
     batch.put(family, &key, value(number));
@@ -204,8 +204,8 @@ fn write_one(engine: &RocksEngine, family: Family, number: u32, contents: &mut C
 
 fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>, contents: &mut Contents) {
     for number in numbers {
-        write_one(engine, Family::Log, number, contents);
-        write_one(engine, Family::State, number, contents);
+        write_numbered_key(engine, Family::Log, number, contents);
+        write_numbered_key(engine, Family::State, number, contents);
         // Overwrite one key repeatedly, to detect an old value reappearing from an older SST file.
         let mut batch = WriteBatch::new();
         batch.put(Family::Node, b"newest", number.to_be_bytes());
@@ -259,7 +259,7 @@ fn undamaged_copy_of_a_store_holds_all_synced_data() {
     let (damage, engine) = open(copy(sample.folder.path()).path());
     let found = contents(&engine.unwrap()).unwrap();
     assert_eq!(found.len(), sample.synced.len());
-    sample.assert_sound(&found, "nothing");
+    sample.assert_equals_synced_data(&found, "nothing");
     assert_eq!(damage.reported(), None);
 }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use conclave_storage::{Damage, Engine};
 use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
 
-fn store_with(options: RocksOptions) -> impl Fn() -> Arc<dyn Engine> {
+fn store_opener_with_options(options: RocksOptions) -> impl Fn() -> Arc<dyn Engine> {
     let folder = tempfile::tempdir().unwrap();
     move || Arc::new(RocksEngine::open(folder.path(), options.clone(), Damage::unattended()).unwrap())
 }
 
 fn store() -> impl Fn() -> Arc<dyn Engine> {
-    store_with(RocksOptions::default())
+    store_opener_with_options(RocksOptions::default())
 }
 
 conclave_testkit::engine_suite!(store);
@@ -22,7 +22,11 @@ mod many_staged_files {
 
     fn store() -> impl Fn() -> Arc<dyn Engine> {
         let staged_write_bytes = 16 << 10;
-        store_with(RocksOptions { staged_write_bytes, staged_file_bytes: 256 << 10, ..RocksOptions::default() })
+        store_opener_with_options(RocksOptions {
+            staged_write_bytes,
+            staged_file_bytes: 256 << 10,
+            ..RocksOptions::default()
+        })
     }
 
     conclave_testkit::engine_suite!(store =>

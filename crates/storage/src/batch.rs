@@ -225,7 +225,7 @@ impl<'a> IntoIterator for &'a WriteBatch {
 mod tests {
     use super::*;
 
-    fn three_kinds() -> WriteBatch {
+    fn batch_with_put_delete_and_delete_range() -> WriteBatch {
         let mut batch = WriteBatch::new();
         batch.put(Family::State, b"key", b"value");
         batch.delete(Family::Log, b"gone");
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn batch_iterates_its_operations_in_insertion_order() {
-        let batch = three_kinds();
+        let batch = batch_with_put_delete_and_delete_range();
         let expected = [
             Operation::Put { family: Family::State, key: b"key", value: b"value" },
             Operation::Delete { family: Family::Log, key: b"gone" },
@@ -264,10 +264,10 @@ mod tests {
         let values = [SHARED_VALUE_BYTES, 1, SHARED_VALUE_BYTES + 1].map(|bytes| Bytes::from(vec![bytes as u8; bytes]));
         let (mut shared, mut copied) = (WriteBatch::new(), WriteBatch::new());
         for value in &values {
-            let mut next = three_kinds();
+            let mut next = batch_with_put_delete_and_delete_range();
             next.put_shared(Family::Log, b"entry", value.clone());
             shared.append(next);
-            copied.append(three_kinds());
+            copied.append(batch_with_put_delete_and_delete_range());
             copied.put(Family::Log, b"entry", value);
         }
         assert_eq!(shared, copied);
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn appending_a_batch_adds_its_operations_after_the_existing_ones() {
-        let tail = three_kinds();
+        let tail = batch_with_put_delete_and_delete_range();
         let mut both = WriteBatch::new();
         both.put(Family::Log, b"1", b"one");
         both.append(tail.clone());

@@ -16,4 +16,4 @@ pub use damage::Damage;
 pub use engine::{Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Pairs, Staging};
 pub use memory::MemoryEngine;
 pub use scrub::Scrub;
-pub use staged::StagedOrder;
+pub use staged::StagedKeyValidator;

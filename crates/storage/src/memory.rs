@@ -18,8 +18,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::{
-    Damage, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Operation, Pairs, StagedOrder,
-    Staging, WriteBatch,
+    Damage, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Operation, Pairs,
+    StagedKeyValidator, Staging, WriteBatch,
 };
 
 /// Number of pairs that a scan copies per lock acquisition. Balances locking cost against blocking writers.
@@ -71,7 +71,7 @@ impl MemoryEngine {
     }
 
     /// Returns the number of scans that did not use a snapshot.
-    pub fn live_scans(&self) -> u32 {
+    pub fn scans_without_snapshot(&self) -> u32 {
         self.live_scans.load(Ordering::Relaxed)
     }
 
@@ -125,7 +125,7 @@ impl Engine for MemoryEngine {
         let mut batch = WriteBatch::new();
         batch.delete_range(family, range.clone());
         let crashes = self.store.lock().crashes;
-        Ok(Box::new(MemoryStaging { engine: self, crashes, family, order: StagedOrder::new(range), batch }))
+        Ok(Box::new(MemoryStaging { engine: self, crashes, family, order: StagedKeyValidator::new(range), batch }))
     }
 
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView> {
@@ -153,7 +153,7 @@ struct MemoryStaging {
     /// The store's crash count when staging began. Installing fails after a further crash.
     crashes: u64,
     family: Family,
-    order: StagedOrder,
+    order: StagedKeyValidator,
     batch: WriteBatch,
 }
 
@@ -166,7 +166,7 @@ impl Staging for MemoryStaging {
 
     fn install(self: Box<Self>) -> Result<(), EngineError> {
         let mut store = self.engine.store.lock();
-        store.check_process(self.crashes)?;
+        store.check_no_crash_since(self.crashes)?;
         store.write(&self.batch);
         store.sync();
         Ok(())
@@ -339,7 +339,7 @@ impl Versions {
     }
 
     /// Drops the versions that are invisible at sequence number `floor` and above.
-    fn forget_below(&mut self, floor: u64) {
+    fn drop_versions_below(&mut self, floor: u64) {
         let visible = self.0.iter().rposition(|(written, _)| *written <= floor);
         self.0.drain(..visible.unwrap_or(0));
         if matches!(self.0.first(), Some((written, None)) if *written <= floor) {
@@ -347,7 +347,7 @@ impl Versions {
         }
     }
 
-    fn undo_above(&mut self, sequence: u64) {
+    fn undo_versions_above(&mut self, sequence: u64) {
         while matches!(self.0.last(), Some((written, _)) if *written > sequence) {
             self.0.pop();
         }
@@ -423,7 +423,7 @@ impl Store {
     fn crash_keeping(&mut self, batches: u64) {
         let kept = self.synced + batches.min(self.written - self.synced);
         while let Some(change) = self.changes.pop_back_if(|change| change.sequence > kept) {
-            self.amend(change, |versions| versions.undo_above(kept));
+            self.amend(change, |versions| versions.undo_versions_above(kept));
         }
         self.written = kept;
         self.synced = kept;
@@ -437,10 +437,10 @@ impl Store {
     }
 
     fn check(&self, moment: StoreVersion) -> Result<(), EngineError> {
-        self.check_process(moment.crashes)
+        self.check_no_crash_since(moment.crashes)
     }
 
-    fn check_process(&self, crashes: u64) -> Result<(), EngineError> {
+    fn check_no_crash_since(&self, crashes: u64) -> Result<(), EngineError> {
         if crashes == self.crashes { Ok(()) } else { Err(EngineError::Io("the store crashed meanwhile".to_owned())) }
     }
 
@@ -469,7 +469,7 @@ impl Store {
         let oldest_pin = self.pins.first_key_value().map_or(u64::MAX, |(sequence, _)| *sequence);
         let floor = self.synced.min(oldest_pin);
         while let Some(change) = self.changes.pop_front_if(|change| change.sequence <= floor) {
-            self.amend(change, |versions| versions.forget_below(floor));
+            self.amend(change, |versions| versions.drop_versions_below(floor));
         }
     }
 

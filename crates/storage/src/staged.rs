@@ -4,14 +4,14 @@ use crate::{EngineError, KeyRange};
 
 /// Checks the order and range of the keys put into one staging.
 #[derive(Debug)]
-pub struct StagedOrder {
+pub struct StagedKeyValidator {
     range: KeyRange,
     newest: Option<Vec<u8>>,
 }
 
-impl StagedOrder {
+impl StagedKeyValidator {
     pub fn new(range: KeyRange) -> Self {
-        StagedOrder { range, newest: None }
+        StagedKeyValidator { range, newest: None }
     }
 
     pub fn range(&self) -> &KeyRange {

@@ -59,7 +59,7 @@ impl Figures {
     }
 
     /// Sets the value of a metric that has one label.
-    pub fn set_by(&mut self, metric: &'static Metric, label: LabelValue, value: u64) {
+    pub fn set_with_label(&mut self, metric: &'static Metric, label: LabelValue, value: u64) {
         self.put(metric, &[label], Figure::Whole(value));
     }
 
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "has other labels")]
     fn label_value_out_of_bounds_panics() {
-        Figures::default().set_by(&metrics::ITEMS_SENT, LabelValue::Number(4_096), 1);
+        Figures::default().set_with_label(&metrics::ITEMS_SENT, LabelValue::Number(4_096), 1);
     }
 
     #[test]

@@ -139,8 +139,8 @@ impl GatewayInstruments {
             figures.put(&metrics::CALL_DURATION, &labels, Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::ATTEMPTS_FAILED, self.attempts_failed.count());
-        figures.set_by(&metrics::SESSION_FRAMES, LabelValue::Name("in"), self.frames_in.count());
-        figures.set_by(&metrics::SESSION_FRAMES, LabelValue::Name("out"), self.frames_out.count());
+        figures.set_with_label(&metrics::SESSION_FRAMES, LabelValue::Name("in"), self.frames_in.count());
+        figures.set_with_label(&metrics::SESSION_FRAMES, LabelValue::Name("out"), self.frames_out.count());
     }
 }
 

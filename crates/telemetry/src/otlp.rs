@@ -27,7 +27,7 @@ pub struct Times<'a> {
 }
 
 impl Times<'_> {
-    fn start_of(&self, metric: &metric::Metric, labels: &[LabelValue]) -> SystemTime {
+    fn series_start_time(&self, metric: &metric::Metric, labels: &[LabelValue]) -> SystemTime {
         self.persistent.get(&(metric.name, labels.to_vec())).copied().unwrap_or(self.start)
     }
 }
@@ -58,7 +58,7 @@ fn metric(Family { metric, figures }: &Family, times: Times<'_>) -> Metric {
         }
         Kind::Histogram(bounds) => {
             let point = |(labels, figure): (&Vec<LabelValue>, &Figure)| match figure {
-                Figure::HistogramData(spread) => Some(spread_point(metric, labels, bounds, spread, times)),
+                Figure::HistogramData(spread) => Some(histogram_data_point(metric, labels, bounds, spread, times)),
                 Figure::Whole(_) | Figure::Real(_) => None,
             };
             Data::Histogram(Histogram {
@@ -89,14 +89,14 @@ fn number(
     };
     Some(NumberDataPoint {
         attributes: attributes(metric, labels),
-        start_time_unix_nano: nanos(times.start_of(metric, labels)),
+        start_time_unix_nano: nanos(times.series_start_time(metric, labels)),
         time_unix_nano: nanos(times.now),
         value: Some(value),
         ..Default::default()
     })
 }
 
-fn spread_point(
+fn histogram_data_point(
     metric: &metric::Metric,
     labels: &[LabelValue],
     bounds: &[u64],

@@ -37,14 +37,20 @@ fn write(page: &mut String, Family { metric, figures }: &Family) -> fmt::Result 
         match figure {
             Figure::Whole(value) => writeln!(page, "{name}{} {value}", braced(&labels))?,
             Figure::Real(value) => writeln!(page, "{name}{} {value}", braced(&labels))?,
-            Figure::HistogramData(spread) => write_spread(page, &name, metric, &labels, spread)?,
+            Figure::HistogramData(spread) => write_histogram(page, &name, metric, &labels, spread)?,
         }
     }
     Ok(())
 }
 
 /// Writes a histogram's series. Buckets are cumulative, and `le` is the upper bound.
-fn write_spread(page: &mut String, name: &str, metric: &Metric, labels: &str, spread: &HistogramData) -> fmt::Result {
+fn write_histogram(
+    page: &mut String,
+    name: &str,
+    metric: &Metric,
+    labels: &str,
+    spread: &HistogramData,
+) -> fmt::Result {
     let Kind::Histogram(bounds) = metric.kind else { return Ok(()) };
     let parts = metric.unit.parts() as f64;
     let bounds = bounds.iter().map(|bound| (*bound as f64 / parts).to_string()).chain(["+Inf".to_owned()]);
@@ -90,8 +96,8 @@ mod tests {
         }
         let mut figures = Figures::default();
         figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));
-        figures.set_by(&metrics::ITEMS_SENT, LabelValue::Number(10), 7);
-        figures.set_by(&metrics::ITEMS_SENT, LabelValue::Number(2), 5);
+        figures.set_with_label(&metrics::ITEMS_SENT, LabelValue::Number(10), 7);
+        figures.set_with_label(&metrics::ITEMS_SENT, LabelValue::Number(2), 5);
         figures.put(&metrics::PROCESS_CPU, &[], Figure::Real(0.25));
         let expected = "\
 # HELP conclave_entry_duration_seconds From handing a log entry to Raft until it is committed and applied, on the leader.
@@ -153,7 +159,7 @@ process_cpu_seconds_total 0.25
             meaning: "Of a\\b\nand \"c\".",
         };
         let mut figures = Figures::default();
-        figures.set_by(&ODD, LabelValue::Name("a\\b\n\"c\""), 1);
+        figures.set_with_label(&ODD, LabelValue::Name("a\\b\n\"c\""), 1);
         let expected = r#"# HELP odd Of a\\b\nand "c".
 # TYPE odd gauge
 odd{path="a\\b\n\"c\""} 1

@@ -73,7 +73,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
         .with_ansi(false)
         // Do not report failures to write a log line. The report would go to the same broken stderr and cause a panic.
         .log_internal_errors(false)
-        .with_filter(wanted(&settings.log)?.and(everything_else()));
+        .with_filter(wanted(&settings.log)?.and(log_output_filter()));
     // Collect the layers in a `Vec` instead of making the export layer an `Option`. With `tracing_subscriber`, a `None`
     // layer would enable every span.
     let layers: Vec<_> = spans.into_iter().chain([logs.boxed()]).collect();
@@ -160,7 +160,7 @@ fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     let chooser = RootSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
         trace::TARGET => true,
-        trace::BEGINNING => chooser.samples_next(),
+        trace::BEGINNING => chooser.should_sample_next_call(),
         _ => false,
     })
     .with_callsite_filter(|metadata| match metadata.target() {
@@ -173,10 +173,10 @@ fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
 
 /// Returns the filter for log output. It excludes the spans that are meant for export, and the WebSocket frames that
 /// [`FRAMES`] logs at trace level.
-fn everything_else() -> FilterFn {
+fn log_output_filter() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;
-        !prints_frames && !trace::is_ours(metadata.target())
+        !prints_frames && !trace::is_conclave_span_target(metadata.target())
     };
     FilterFn::new(is_logged as fn(&Metadata<'_>) -> bool).with_max_level_hint(LevelFilter::TRACE)
 }

@@ -40,7 +40,7 @@ mod tests {
         let mut figures = Figures::default();
         figures.set(&metrics::REBUILDS, 1);
         for shard in shards {
-            figures.set_by(&metrics::REPLICA_APPLIED, LabelValue::Number(*shard), 1_000);
+            figures.set_with_label(&metrics::REPLICA_APPLIED, LabelValue::Number(*shard), 1_000);
         }
         figures
     }

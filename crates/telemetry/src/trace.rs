@@ -99,22 +99,22 @@ impl Headers for BTreeMap<String, String> {
 }
 
 /// Creates the span of a call that enters the cluster at a gateway. A call without trace context may begin a new trace.
-pub fn edge_call(path: &str, headers: &impl Headers) -> Span {
+pub fn gateway_call_span(path: &str, headers: &impl Headers) -> Span {
     match caller(headers) {
         None => call!(BEGINNING, path),
-        Some(caller) if is_sampled_context(&caller) => belonging_to(caller, call!(TARGET, path)),
+        Some(caller) if is_sampled_context(&caller) => with_parent_context(caller, call!(TARGET, path)),
         Some(_) => Span::none(),
     }
 }
 
 /// Creates the span of a call that reaches a host, or of a session frame that carries headers.
-pub fn host_call(path: &str, headers: &impl Headers) -> Span {
+pub fn host_call_span(path: &str, headers: &impl Headers) -> Span {
     let caller = caller(headers).filter(is_sampled_context);
-    caller.map_or_else(Span::none, |caller| belonging_to(caller, call!(TARGET, path)))
+    caller.map_or_else(Span::none, |caller| with_parent_context(caller, call!(TARGET, path)))
 }
 
 /// Records the call's room on the span.
-pub fn in_room(span: &Span, room: &str) {
+pub fn record_room(span: &Span, room: &str) {
     span.record("conclave.room", room);
 }
 
@@ -134,7 +134,10 @@ pub fn ended(span: &Span, code: i32) {
 /// Records the delivery of a queue item as a span in its sender's trace.
 pub fn delivered(headers: &impl Headers) {
     if let Some(sender) = caller(headers).filter(is_sampled_context) {
-        belonging_to(sender, tracing::info_span!(target: TARGET, parent: None, "deliver", otel.kind = "internal"));
+        with_parent_context(
+            sender,
+            tracing::info_span!(target: TARGET, parent: None, "deliver", otel.kind = "internal"),
+        );
     }
 }
 
@@ -163,14 +166,14 @@ struct Write {
 
 impl Passage {
     /// Starts tracing a write, with the current span as the span of its call.
-    pub fn of_current() -> Passage {
+    pub fn for_current_span() -> Passage {
         Passage::of(Span::current())
     }
 
     /// Starts tracing a write by opening its `queue` stage as a child of the span `call`.
     pub fn of(call: Span) -> Passage {
         // Ignore spans that other libraries create for their logging.
-        if call.is_disabled() || !call.metadata().is_some_and(|metadata| is_ours(metadata.target())) {
+        if call.is_disabled() || !call.metadata().is_some_and(|metadata| is_conclave_span_target(metadata.target())) {
             return Passage::default();
         }
         let stage = stage(&call, "queue");
@@ -238,7 +241,7 @@ fn stage(call: &Span, name: &str) -> Span {
     tracing::info_span!(target: TARGET, parent: call, "stage", otel.name = name, otel.kind = "internal")
 }
 
-fn belonging_to(caller: Context, span: Span) -> Span {
+fn with_parent_context(caller: Context, span: Span) -> Span {
     // Setting the parent fails only if trace export is off, and then the parent does not matter.
     let _ = span.set_parent(caller);
     span
@@ -251,7 +254,7 @@ fn caller(headers: &impl Headers) -> Option<Context> {
     context.span().span_context().is_valid().then_some(context)
 }
 
-pub(crate) fn is_ours(target: &str) -> bool {
+pub(crate) fn is_conclave_span_target(target: &str) -> bool {
     [TARGET, BEGINNING].contains(&target)
 }
 
@@ -267,7 +270,7 @@ impl RootSampler {
         RootSampler { seen: AtomicU64::new(0), part }
     }
 
-    pub(crate) fn samples_next(&self) -> bool {
+    pub(crate) fn should_sample_next_call(&self) -> bool {
         // Fibonacci hashing: multiples of the golden ratio are evenly distributed, and consecutive ones are far apart.
         const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
         let number = self.seen.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN_RATIO);
@@ -332,7 +335,7 @@ mod tests {
         const CALLS: usize = 10_000;
         for (part, expected) in [(0.0, 0), (0.01, 100), (0.3, 3_000), (1.0, CALLS)] {
             let chooser = RootSampler::new(part);
-            let taken = (0..CALLS).filter(|_| chooser.samples_next()).count();
+            let taken = (0..CALLS).filter(|_| chooser.should_sample_next_call()).count();
             assert!(taken.abs_diff(expected) <= 2, "{taken} instead of {expected}");
         }
     }

@@ -32,7 +32,7 @@ async fn unresponsive_collector_does_not_block_traced_calls() {
     let began = Instant::now();
     let calls = tokio::spawn(async {
         for _ in 0..CALLS {
-            drop(trace::edge_call("/conclave.v1.RoomService/GetRoom", &HeaderMap::new()));
+            drop(trace::gateway_call_span("/conclave.v1.RoomService/GetRoom", &HeaderMap::new()));
             tokio::task::consume_budget().await;
         }
     });

@@ -19,7 +19,7 @@ async fn trace_context_is_forwarded_unchanged_without_a_collector() -> Result<()
     let telemetry = conclave_telemetry::start(&settings)?;
     let context = HeaderValue::from_static("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let mut headers = HeaderMap::from_iter([(http::HeaderName::from_static("traceparent"), context.clone())]);
-    let call = trace::edge_call("/conclave.v1.RoomService/GetRoom", &headers);
+    let call = trace::gateway_call_span("/conclave.v1.RoomService/GetRoom", &headers);
     assert!(call.is_disabled(), "also where everything is logged");
     trace::inject(&call, &mut headers);
     assert_eq!(headers["traceparent"], context);

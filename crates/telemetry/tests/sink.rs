@@ -105,13 +105,13 @@ fn caller(flags: &str) -> BTreeMap<String, String> {
 
 /// Simulates the spans of a write that passes through a gateway and a host to a receiver.
 async fn write(client: &BTreeMap<String, String>) {
-    let edge = trace::edge_call(SEND, client);
+    let edge = trace::gateway_call_span(SEND, client);
     let mut onward = HeaderMap::new();
     trace::inject(&edge, &mut onward);
-    let host = trace::host_call(SEND, &onward);
-    trace::in_room(&host, "lab");
-    let passage = async { Passage::of_current() }.instrument(host.clone()).await;
-    let writes: Passage = [Passage::of_current(), passage].into_iter().collect();
+    let host = trace::host_call_span(SEND, &onward);
+    trace::record_room(&host, "lab");
+    let passage = async { Passage::for_current_span() }.instrument(host.clone()).await;
+    let writes: Passage = [Passage::for_current_span(), passage].into_iter().collect();
     let (entries, payload) = (Entries::default(), Bytes::from_static(b"entry"));
     entries.committing(&payload, &writes);
     entries.applying(&payload);
@@ -141,7 +141,7 @@ async fn collector_receives_one_trace_per_write_and_each_sources_metrics() {
     assert_eq!(LevelFilter::current(), LevelFilter::INFO, "what is not logged costs nothing");
     write(&caller("01")).await;
     write(&caller("00")).await;
-    let alone = trace::edge_call(SEND, &HeaderMap::new());
+    let alone = trace::gateway_call_span(SEND, &HeaderMap::new());
     let mut onward = HeaderMap::new();
     trace::inject(&alone, &mut onward);
     drop(alone);
@@ -151,7 +151,7 @@ async fn collector_receives_one_trace_per_write_and_each_sources_metrics() {
         attributes: Vec::new(),
     };
     telemetry.export(identity("a"), Arc::new(|figures: &mut Figures| figures.set(&metrics::REPLICAS, 3)));
-    telemetry.export(identity("b"), Arc::new(figures_of_b));
+    telemetry.export(identity("b"), Arc::new(report_second_source_metrics));
     telemetry.finish().await;
 
     check_trace(&sink.spans());
@@ -211,9 +211,9 @@ fn check_trace(spans: &[Span]) {
     }
 }
 
-fn figures_of_b(figures: &mut Figures) {
-    figures.set_by(&metrics::ITEMS_SENT, LabelValue::Number(7), 11);
-    figures.set_by(&metrics::REPLICA_APPLIED, LabelValue::Number(7), 1_000_000);
+fn report_second_source_metrics(figures: &mut Figures) {
+    figures.set_with_label(&metrics::ITEMS_SENT, LabelValue::Number(7), 11);
+    figures.set_with_label(&metrics::REPLICA_APPLIED, LabelValue::Number(7), 1_000_000);
     let duration = Histogram::new(&metrics::ENTRY_DURATION);
     duration.record_time(Duration::from_millis(2));
     figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));

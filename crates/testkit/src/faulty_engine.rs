@@ -35,12 +35,12 @@ impl DiskFaults {
     }
 
     /// Returns true once a write of the current process has failed for lack of space.
-    pub fn has_refused(&self) -> bool {
+    pub fn has_failed_a_write(&self) -> bool {
         self.refused.load(Ordering::Relaxed)
     }
 
     /// Simulates a process restart: writes succeed again if there is space.
-    pub fn begin_process(&self) {
+    pub fn simulate_restart(&self) {
         self.refused.store(false, Ordering::Relaxed);
     }
 
@@ -53,10 +53,10 @@ impl DiskFaults {
         self.syncs_fail.store(false, Ordering::Relaxed);
     }
 
-    fn take_space(&self) -> Result<(), EngineError> {
+    fn consume_disk_space(&self) -> Result<(), EngineError> {
         let take = |batches: usize| if batches == usize::MAX { Some(batches) } else { batches.checked_sub(1) };
         // After one failed write, all writes of this process fail, even if there is space again.
-        if !self.has_refused() && self.batches.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+        if !self.has_failed_a_write() && self.batches.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             return Ok(());
         }
         self.refused.store(true, Ordering::Relaxed);
@@ -90,7 +90,7 @@ impl EngineView for FaultyEngine {
 
 impl Engine for FaultyEngine {
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.faults.take_space()?;
+        self.faults.consume_disk_space()?;
         self.engine.write(batch)
     }
 
@@ -110,7 +110,7 @@ impl Engine for FaultyEngine {
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
-        self.faults.take_space()?;
+        self.faults.consume_disk_space()?;
         self.engine.clone().stage(family, range)
     }
 

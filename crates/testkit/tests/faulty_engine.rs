@@ -20,11 +20,11 @@ fn after_a_disk_full_error_writes_fail_until_restart() {
     };
     assert!(write(b"before"));
     faults.leave_space(1);
-    assert!(write(b"last") && !faults.has_refused());
-    assert!(!write(b"refused") && faults.has_refused());
+    assert!(write(b"last") && !faults.has_failed_a_write());
+    assert!(!write(b"refused") && faults.has_failed_a_write());
     faults.leave_space(usize::MAX);
     assert!(!write(b"late"));
-    faults.begin_process();
+    faults.simulate_restart();
     assert!(write(b"next"));
     let is_there = |key: &str| engine.get(Family::State, key.as_bytes()).unwrap().is_some();
     assert_eq!(["before", "last", "refused", "late", "next"].map(is_there), [true, true, false, false, true]);

@@ -91,7 +91,7 @@ impl GrpcTransport {
             let served = async move {
                 let mut link = link;
                 loop {
-                    link.serve_until_unwanted().await;
+                    link.serve_until_idle_or_stopped().await;
                     let mut lanes = all.lock();
                     // Calls are queued under this lock, so no call can arrive between checking that the queue is empty
                     // and removing the stream.

@@ -25,7 +25,7 @@ pub struct LocalIdentity {
 /// Error: the node was given a cluster uuid that differs from its own.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this node belongs to cluster {ours}, not to cluster {theirs}")]
-pub struct OtherCluster {
+pub struct ClusterMismatch {
     pub ours: ClusterUuid,
     pub theirs: ClusterUuid,
 }
@@ -46,9 +46,9 @@ impl LocalIdentity {
     }
 
     /// Records the cluster's uuid permanently, once the first metadata entry is known.
-    pub fn learn_cluster(&self, cluster: ClusterUuid) -> Result<(), OtherCluster> {
+    pub fn learn_cluster(&self, cluster: ClusterUuid) -> Result<(), ClusterMismatch> {
         let ours = *self.cluster.get_or_init(|| cluster);
-        if ours == cluster { Ok(()) } else { Err(OtherCluster { ours, theirs: cluster }) }
+        if ours == cluster { Ok(()) } else { Err(ClusterMismatch { ours, theirs: cluster }) }
     }
 
     pub(crate) fn hello(&self, expected: Option<NodeUuid>, lane: Lane) -> PeerHello {
@@ -65,7 +65,7 @@ impl LocalIdentity {
     /// Checks the caller's hello message, including that the caller meant to reach this node. Returns the caller's id
     /// and the stream's traffic class.
     pub(crate) fn accept(&self, hello: &PeerHello) -> Result<(NodeUuid, Lane), HandshakeError> {
-        let caller = self.check_common(hello)?;
+        let caller = self.check_hello_fields(hello)?;
         match optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {
             Some(expected) if expected != self.node.0 => {
                 return Err(HandshakeError::Node { expected: NodeUuid(expected), found: self.node });
@@ -78,14 +78,14 @@ impl LocalIdentity {
 
     /// Checks the hello that the callee sent back. Returns the callee's node id.
     pub(crate) fn confirm(&self, hello: &PeerHello, expected: Option<NodeUuid>) -> Result<NodeUuid, HandshakeError> {
-        let found = self.check_common(hello)?;
+        let found = self.check_hello_fields(hello)?;
         match expected {
             Some(expected) if expected != found => Err(HandshakeError::Node { expected, found }),
             _ => Ok(found),
         }
     }
 
-    fn check_common(&self, hello: &PeerHello) -> Result<NodeUuid, HandshakeError> {
+    fn check_hello_fields(&self, hello: &PeerHello) -> Result<NodeUuid, HandshakeError> {
         if hello.protocol_version != PROTOCOL_VERSION {
             return Err(HandshakeError::Version { ours: PROTOCOL_VERSION, theirs: hello.protocol_version });
         }

@@ -89,7 +89,7 @@ impl Link {
     }
 
     /// Runs the stream until the transport stops, or until the stream has been down and unused for `forget_after`.
-    pub async fn serve_until_unwanted(&mut self) {
+    pub async fn serve_until_idle_or_stopped(&mut self) {
         let cancelled = self.context.cancelled.clone();
         cancelled.run_until_cancelled(self.serve()).await;
     }
@@ -174,7 +174,7 @@ impl Link {
             .keep_alive_timeout(options.keepalive_timeout)
             .keep_alive_while_idle(true);
         let connected = options.network.connect(&endpoint).await;
-        connected.map_err(|error| PeerError::Unreachable(format!("{address}: {}", with_source(&error))))
+        connected.map_err(|error| PeerError::Unreachable(format!("{address}: {}", format_with_causes(&error))))
     }
 
     /// Sends calls and receives responses until the connection is lost. Returns the cause.
@@ -240,7 +240,7 @@ async fn send_calls(
                 }));
             }
             _ = tick.tick() => {
-                pending.forget_abandoned();
+                pending.remove_abandoned_calls();
                 if lane == Lane::Control {
                     room.send(clock_message(context.clocks.own()));
                 }
@@ -308,7 +308,7 @@ impl Pending {
         }
     }
 
-    fn forget_abandoned(&self) {
+    fn remove_abandoned_calls(&self) {
         self.calls.lock().retain(|_, answer| !answer.is_closed());
     }
 
@@ -329,9 +329,9 @@ pub(crate) async fn wait(answer: oneshot::Receiver<Answer>, deadline: Duration) 
 }
 
 /// Formats an error with its causes, since tonic's own message says only "transport error".
-fn with_source(error: &dyn std::error::Error) -> String {
+fn format_with_causes(error: &dyn std::error::Error) -> String {
     match error.source() {
-        Some(source) => format!("{error}: {}", with_source(source)),
+        Some(source) => format!("{error}: {}", format_with_causes(source)),
         None => error.to_string(),
     }
 }

@@ -76,7 +76,7 @@ impl UpdateClocks {
     }
 
     /// Compares the update with a document's state vector.
-    pub fn fit_to(&self, known: &Clocks) -> Fit {
+    pub fn compare_with_state_vector(&self, known: &Clocks) -> Fit {
         let clock = |client| Ok::<_, std::convert::Infallible>(known.get(&client).copied().unwrap_or_default());
         match self.fit(clock) {
             Ok(fit) => fit,
@@ -98,7 +98,7 @@ mod tests {
 
     fn fit(clocks: &UpdateClocks, known: &[(u64, u64)]) -> Fit {
         let known: Clocks = known.iter().map(|(client, clock)| (YjsClient(*client), *clock)).collect();
-        clocks.fit_to(&known)
+        clocks.compare_with_state_vector(&known)
     }
 
     fn adds(client: u64, from: u64, to: u64) -> UpdateClocks {

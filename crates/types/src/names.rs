@@ -54,48 +54,48 @@ name!(
     /// A project: the tenant that rooms belong to.
     ProjectId,
     "project",
-    is_label,
+    is_dns_label,
     "must be 1 to 63 characters of a-z, 0-9 and hyphen, and begin and end with a letter or digit"
 );
 name!(
     /// A room's name inside its project.
     RoomName,
     "room",
-    is_label,
+    is_dns_label,
     "must be 1 to 63 characters of a-z, 0-9 and hyphen, and begin and end with a letter or digit"
 );
 name!(
     /// A queue's name inside its room.
     QueueName,
     "queue",
-    is_text,
+    is_valid_name_segment,
     "must be 1 to 128 bytes of UTF-8 without control characters and without '/'"
 );
 name!(
     /// A participant's identity: the `name` claim of its token.
     ParticipantName,
     "participant",
-    is_text,
+    is_valid_name_segment,
     "must be 1 to 128 bytes of UTF-8 without control characters and without '/'"
 );
 name!(
     /// A document's path inside its room, in canonical form.
     DocumentPath,
     "document",
-    is_path,
+    is_canonical_document_path,
     "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
 );
 
-fn is_label(text: &str) -> bool {
+fn is_dns_label(text: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=63).contains(&text.len()) && text.bytes().all(inner) && !text.starts_with('-') && !text.ends_with('-')
 }
 
-fn is_text(text: &str) -> bool {
+fn is_valid_name_segment(text: &str) -> bool {
     (1..=128).contains(&text.len()) && !text.contains(|c: char| c.is_control() || c == '/')
 }
 
-fn is_path(text: &str) -> bool {
+fn is_canonical_document_path(text: &str) -> bool {
     let segment = |segment: &str| !matches!(segment, "" | "." | "..");
     (1..=512).contains(&text.len()) && !text.contains(char::is_control) && text.split('/').all(segment)
 }

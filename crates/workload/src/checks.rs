@@ -62,7 +62,7 @@ type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
 pub const INVARIANTS: [(&str, Check); 17] = [
-    ("revisions agree with real time", order::real_time),
+    ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
     ("nothing that nobody wrote", phantoms::check),

@@ -112,7 +112,7 @@ impl Workload {
         let first = workload.clients.first().context("a load needs a client")?;
         create(first, RARE_ROOM).await?;
         for room in &workload.load.rooms {
-            queues::make_rich(first, &format!("rooms/{room}")).await?;
+            queues::create_options_queue(first, &format!("rooms/{room}")).await?;
         }
         let stopped = workload.stop.subscribe();
         for room in 0..workload.load.rooms.len() {
@@ -160,9 +160,9 @@ impl Workload {
     }
 
     /// Sends maximum-size items to a room, three per call, as fast as the calls are answered.
-    pub fn send_much(&mut self, room: usize, calls: u32) {
+    pub fn send_max_size_items(&mut self, room: usize, calls: u32) {
         let actor = self.actor(room, &self.stop.subscribe());
-        self.actors.spawn(sender::send_much(actor, calls));
+        self.actors.spawn(sender::send_max_size_items(actor, calls));
     }
 
     /// Stops the workload and reads all data back. All hosts must be up. An error means that the cluster did not
@@ -206,7 +206,7 @@ impl Workload {
         self.actors.spawn(consumer::consume(consuming));
         self.actors.spawn(consumer::consume(idling));
         self.actors.spawn(rich_sender::send(actor(self)));
-        self.actors.spawn(consumer::consume_rich(actor(self)));
+        self.actors.spawn(consumer::consume_options_queue(actor(self)));
         self.actors.spawn(stream_consumer::consume(actor(self)));
         self.actors.spawn(editor::edit(editing));
         self.actors.spawn(editor::edit(typing));

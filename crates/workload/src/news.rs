@@ -65,7 +65,7 @@ pub fn news(update: Update, assembly: &mut Assembly) -> Result<News> {
 }
 
 /// Extracts the root text from a document's JSON. Returns an empty string for a document that has no root yet.
-pub fn described_text(json: &str) -> Result<String> {
+pub fn root_text_from_json(json: &str) -> Result<String> {
     let described: serde_json::Value = serde_json::from_str(json)?;
     match described.get(ROOT) {
         Some(serde_json::Value::String(text)) => Ok(text.clone()),

@@ -1,7 +1,7 @@
 //! Runs a process with a time limit and passes on its output line by line.
 //!
 //! Invariant: when `run` returns, the process has exited or was killed. On timeout the process is killed with all its
-//! descendants, so that no server of a hung test outlives the run. With [`run_leashed`] this also holds after Ctrl-C.
+//! descendants, so that no server of a hung test outlives the run. With [`run_with_watchdog`] this also holds after Ctrl-C.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, ExitStatus, Stdio};
@@ -44,7 +44,7 @@ pub fn run(mut command: Command, limit: Duration, on_line: impl FnMut(&str)) -> 
 
 /// Like [`run`], but also kills the process and its descendants if this process ends for any reason. Stderr is passed
 /// to `on_line` too.
-pub fn run_leashed(command: &Command, limit: Duration, on_line: impl FnMut(&str)) -> Result<End> {
+pub fn run_with_watchdog(command: &Command, limit: Duration, on_line: impl FnMut(&str)) -> Result<End> {
     supervise(leash::leashed(command), limit, on_line)
 }
 
@@ -113,7 +113,7 @@ pub fn kill_own_group() {
 /// Returns `root`, followed by all its descendants that have not been reparented.
 fn tree(root: u32) -> Vec<u32> {
     let mut tree = vec![root];
-    let parents = parents_of_all();
+    let parents = process_parent_pairs();
     let mut next = 0;
     while let Some(&parent) = tree.get(next) {
         tree.extend(parents.iter().filter(|(_, its_parent)| *its_parent == parent).map(|(id, _)| *id));
@@ -130,7 +130,7 @@ fn kill(ids: impl Iterator<Item = String>) {
 }
 
 /// Returns each process id with its parent's id. Without `/proc` the list is empty, so descendants are not killed.
-fn parents_of_all() -> Vec<(u32, u32)> {
+fn process_parent_pairs() -> Vec<(u32, u32)> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     ids.filter_map(|id| {

@@ -42,7 +42,7 @@ const WAITING: [&str; 5] = ["conclave-bench", "conclave-cli", "conclave-fuzz", "
 
 /// Returns the cargo options that lower the optimisation of `profile`, or none unless [`QUICK_BUILD`] is set. The
 /// options name each workspace crate, because a profile-wide setting would also apply to third-party crates.
-fn quick_build(profile: &str) -> Vec<String> {
+fn quick_build_options(profile: &str) -> Vec<String> {
     let crates = layering::names().filter(|_| std::env::var_os(QUICK_BUILD).is_some());
     let settings = crates.flat_map(|name| {
         let level = if WAITING.contains(&name) { 0 } else { 1 };
@@ -58,7 +58,7 @@ pub enum Build {
     /// The `conclave` binary and all tests.
     Product,
     /// The `conclave` binary with crash points and injectable bugs. It is built at the same path as the normal binary;
-    /// see [`Cargo::set_aside`]. Only the `faults` crate and its dependents are compiled differently, and cargo caches
+    /// see [`Cargo::copy_fault_injection_binary`]. Only the `faults` crate and its dependents are compiled differently, and cargo caches
     /// both variants.
     Faults,
 }
@@ -118,7 +118,7 @@ impl Cargo {
     }
 
     /// Ensures that there is enough disk space for a full build.
-    pub fn make_room(&self) -> Result<()> {
+    pub fn ensure_disk_space(&self) -> Result<()> {
         space::make(&[&self.target, &self.simulation_target()])
     }
 
@@ -129,10 +129,10 @@ impl Cargo {
     /// Returns a `cargo <subcommand>` command for the workspace, without the package variables inherited from the
     /// parent cargo.
     pub fn command(&self, subcommand: &str) -> Command {
-        self.command_with(&quick_build("release"), subcommand)
+        self.command_with_options(&quick_build_options("release"), subcommand)
     }
 
-    fn command_with(&self, options: &[String], subcommand: &str) -> Command {
+    fn command_with_options(&self, options: &[String], subcommand: &str) -> Command {
         let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
@@ -168,7 +168,7 @@ impl Cargo {
 
     /// Returns a `cargo <subcommand>` command for the simulation, with its own flags, profile and target directory.
     pub fn simulation(&self, subcommand: &str) -> Command {
-        let mut command = self.command_with(&quick_build("simulation"), subcommand);
+        let mut command = self.command_with_options(&quick_build_options("simulation"), subcommand);
         command.args(["--profile", "simulation", "-p", SIMULATION, "--features", "inject", "--locked"]);
         command.env("RUSTFLAGS", SIMULATION_FLAGS).env("CARGO_TARGET_DIR", self.simulation_target());
         command
@@ -184,7 +184,7 @@ impl Cargo {
     }
 
     /// Copies the fault-injection binary to `conclave-faults`, because the normal build overwrites the original file.
-    pub fn set_aside(&self, faults: &Artifacts) -> Result<PathBuf> {
+    pub fn copy_fault_injection_binary(&self, faults: &Artifacts) -> Result<PathBuf> {
         let built = faults.binary("conclave").context("the build made no binary `conclave`")?;
         let (aside, next) = (built.with_file_name("conclave-faults"), built.with_file_name("conclave-faults.next"));
         // Copy and then rename, because a process may still be running the old file.
@@ -193,7 +193,7 @@ impl Cargo {
     }
 
     /// Builds the binary `conclave` and returns its path.
-    pub fn build_product(&self) -> Result<PathBuf> {
+    pub fn build_conclave_binary(&self) -> Result<PathBuf> {
         self.build_binary("conclave")
     }
 
@@ -204,7 +204,7 @@ impl Cargo {
     }
 
     /// Builds the binary `conclave` without RocksDB, as quickly as possible, and returns its path.
-    pub fn build_trial(&self) -> Result<PathBuf> {
+    pub fn build_without_rocksdb(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--profile", "trial", "--locked", "--package", "conclave-cli", "--no-default-features"]);
         let artifacts = Cargo::artifacts(command, "conclave without RocksDB")?;
@@ -217,7 +217,7 @@ impl Cargo {
     /// Third-party crates are shared with this workspace. Cargo runs in this workspace, so that the other checkout's
     /// configuration does not change how RocksDB is built.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
-        let mut command = self.command_with(&[], "build");
+        let mut command = self.command_with_options(&[], "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);

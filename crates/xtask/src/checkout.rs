@@ -30,7 +30,7 @@ pub fn claim(root: &Path, target: &Path) -> Result<()> {
     if note.lines().next() == Some(&root.display().to_string()) {
         return Ok(());
     }
-    let known = if is_later_than_builds(target) { parse(&note) } else { Known::new() };
+    let known = if is_source_record_current(target) { parse(&note) } else { Known::new() };
     let now = SystemTime::now();
     for file in sources(root)? {
         let same = known.get(&name(root, &file)).filter(|(held, _)| hash(&file).is_ok_and(|hash| hash == *held));
@@ -63,7 +63,7 @@ fn parse(note: &str) -> Known {
 
 /// True if the record of built sources in `target` is up to date: no workspace crate has been built since it was
 /// written.
-fn is_later_than_builds(target: &Path) -> bool {
+fn is_source_record_current(target: &Path) -> bool {
     let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(noted) = modified(&target.join(NOTE)) else { return false };
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -136,11 +136,11 @@ mod tests {
         }
     }
 
-    fn time_of(file: &Path) -> SystemTime {
+    fn modification_time(file: &Path) -> SystemTime {
         fs::metadata(file).and_then(|meta| meta.modified()).expect("a time")
     }
 
-    fn make_old(file: &Path) -> SystemTime {
+    fn backdate_file(file: &Path) -> SystemTime {
         let long_ago = SystemTime::UNIX_EPOCH + Duration::from_secs(1);
         File::open(file).and_then(|file| file.set_modified(long_ago)).expect("aged");
         long_ago
@@ -150,17 +150,17 @@ mod tests {
     fn identical_file_gets_the_mtime_from_the_checkout_that_built_it() {
         let folders = Folders::new("same");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
-        let long_ago = make_old(&ours);
+        let long_ago = backdate_file(&ours);
         folders.claim("ours");
-        assert!(time_of(&ours) > long_ago, "nobody built it yet");
-        let built = make_old(&ours);
+        assert!(modification_time(&ours) > long_ago, "nobody built it yet");
+        let built = backdate_file(&ours);
         remember(&folders.0.join("ours"), &folders.0.join("target")).expect("noted");
         folders.claim("theirs");
-        assert_eq!(time_of(&theirs), built);
+        assert_eq!(modification_time(&theirs), built);
         folders.write("ours", "other");
-        make_old(&ours);
+        backdate_file(&ours);
         folders.claim("ours");
-        assert!(time_of(&ours) > built, "it was never built");
+        assert!(modification_time(&ours) > built, "it was never built");
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
         let folders = Folders::new("unnoted");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         folders.claim("ours");
-        let built = make_old(&ours);
+        let built = backdate_file(&ours);
         remember(&folders.0.join("ours"), &folders.0.join("target")).expect("noted");
         let fingerprint = folders.0.join("target/release/.fingerprint/conclave-room-1");
         fs::create_dir_all(&fingerprint).expect("a folder");
@@ -177,6 +177,6 @@ mod tests {
         let later = SystemTime::now() + Duration::from_secs(60);
         File::open(&file).and_then(|file| file.set_modified(later)).expect("a time");
         folders.claim("theirs");
-        assert!(time_of(&theirs) > built);
+        assert!(modification_time(&theirs) > built);
     }
 }

@@ -60,7 +60,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         Peer::RabbitMq => None,
         Peer::Yjs => Some((YJS_SERVERS.variable, yjs_servers(cargo)?)),
     };
-    let product = cargo.build_product()?;
+    let product = cargo.build_conclave_binary()?;
     let mut command = Command::new(cargo.build_comparison()?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
     replace_process(command)
@@ -80,7 +80,7 @@ fn nats_server(cargo: &Cargo) -> Result<PathBuf> {
     let version = pinned_version(&pinned).with_context(|| format!("{PIN}/go.mod names no version of {MODULE}"))?;
     let server = cargo.tools().join(format!("nats-server-{version}"));
     if !server.is_file() {
-        build(&pin, &server).with_context(|| toolchain_wanted(&pinned))?;
+        build(&pin, &server).with_context(|| go_install_hint(&pinned))?;
     }
     Ok(server)
 }
@@ -101,7 +101,7 @@ fn build(pin: &Path, server: &Path) -> Result<()> {
     std::fs::rename(&unfinished, server).context("cannot keep nats-server")
 }
 
-fn toolchain_wanted(go_mod: &str) -> String {
+fn go_install_hint(go_mod: &str) -> String {
     let version = go_mod.lines().find_map(|line| line.strip_prefix("go ")).unwrap_or("of a later version");
     format!(
         "the comparison with NATS builds its server with Go {version}, or any from 1.21 on that may fetch that one; \
@@ -126,7 +126,7 @@ mod tests {
         let go_mod = "go 1.26.0\n\ntool github.com/nats-io/nats-server/v2\n\nrequire (\n\tgolang.org/x/sys v0.50.0\n\t\
                       github.com/nats-io/nats-server/v2 v2.15.3 // indirect\n)\n";
         assert_eq!(pinned_version(go_mod), Some("v2.15.3"));
-        assert!(toolchain_wanted(go_mod).contains("Go 1.26.0"));
+        assert!(go_install_hint(go_mod).contains("Go 1.26.0"));
     }
 
     #[test]

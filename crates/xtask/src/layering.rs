@@ -27,8 +27,8 @@ pub fn check(cargo: &Cargo) -> Result<Vec<String>> {
 fn violations(graph: &Graph) -> Vec<String> {
     let mut found = Vec::new();
     for member in graph.members() {
-        found.extend(wrong_edges(graph, member));
-        found.extend(foreign_libraries(graph, member));
+        found.extend(forbidden_crate_dependencies(graph, member));
+        found.extend(forbidden_library_dependencies(graph, member));
     }
     for member in PURE {
         for library in FORBIDDEN_IN_PURE {
@@ -55,7 +55,7 @@ fn violations(graph: &Graph) -> Vec<String> {
 }
 
 /// Reports dependencies between workspace crates that the `EDGES` table does not allow.
-fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
+fn forbidden_crate_dependencies(graph: &Graph, member: &str) -> Vec<String> {
     if UNSHIPPED.contains(&member) {
         return Vec::new();
     }
@@ -69,7 +69,7 @@ fn wrong_edges(graph: &Graph, member: &str) -> Vec<String> {
 }
 
 /// Reports direct dependencies of `member` on libraries that [`OWNED`] reserves for other crates.
-fn foreign_libraries(graph: &Graph, member: &str) -> Vec<String> {
+fn forbidden_library_dependencies(graph: &Graph, member: &str) -> Vec<String> {
     let owners = |library: &str| OWNED.iter().find(|(owned, _)| *owned == library).map(|(_, owners)| *owners);
     graph
         .dependencies(member)

@@ -39,7 +39,7 @@ pub fn leashed(command: &Command) -> Command {
 #[expect(clippy::disallowed_methods, reason = "a task program of its own, with nobody above it to give it threads")]
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let (program, arguments) = arguments.split_first().context("no program was given")?;
-    thread::spawn(end_with_the_task);
+    thread::spawn(kill_group_when_stdin_closes);
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stderr(io::stdout());
     let status = command.status().with_context(|| format!("cannot start {program}"))?;
@@ -49,7 +49,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
     }
 }
 
-fn end_with_the_task() {
+fn kill_group_when_stdin_closes() {
     // The parent xtask process never writes to this stdin, so the copy returns only when the parent has ended.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     bounded::kill_own_group();

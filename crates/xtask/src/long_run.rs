@@ -40,7 +40,7 @@ pub struct LongRun<'a> {
 /// Builds what the run needs, runs it, and overwrites `tests/reports/<title>.md`.
 pub fn run(cargo: &Cargo, run: &LongRun<'_>) -> Result<ExitCode> {
     let commit = commit(cargo.root())?;
-    let product = if run.needs_product { Some(cargo.build_product()?) } else { None };
+    let product = if run.needs_product { Some(cargo.build_conclave_binary()?) } else { None };
     let test = cargo.build_test(run.package, run.target)?;
     let counted = std::env::temp_dir().join(format!("conclave-{}-{}.md", run.title, std::process::id()));
     let mut command = Command::new(&test.path);

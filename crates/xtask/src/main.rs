@@ -89,7 +89,7 @@ fn run() -> Result<ExitCode> {
     let rest: Vec<String> = arguments.collect();
     match task.as_str() {
         "dev" => dev(&prepared(Purpose::Build)?, &rest),
-        "try" => try_out(&prepared(Purpose::Trial)?, &rest),
+        "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
         "test" => {
             let tally = test_run::run(&prepared(Purpose::Faults)?, &rest)?;
             println!("{tally}");
@@ -134,7 +134,7 @@ fn prepared(purpose: Purpose) -> Result<Cargo> {
 }
 
 fn dev(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let binary = cargo.build_product()?;
+    let binary = cargo.build_conclave_binary()?;
     let mut command = Command::new(&binary);
     command.arg("dev").args(arguments);
     let chose_data = |argument: &String| argument == "--ephemeral" || argument.starts_with("--data");
@@ -144,17 +144,17 @@ fn dev(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     replace_process(command)
 }
 
-fn try_out(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+fn run_in_memory_cluster(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     println!(
         "This cluster keeps everything in memory: nothing survives its end. `cargo xtask dev` has one that lasts."
     );
-    let mut command = Command::new(cargo.build_trial()?);
+    let mut command = Command::new(cargo.build_without_rocksdb()?);
     command.args(["dev", "--ephemeral"]).args(arguments);
     replace_process(command)
 }
 
 fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let product = cargo.build_product()?;
+    let product = cargo.build_conclave_binary()?;
     let generator = cargo.build_binary("conclave-bench")?;
     let mut command = Command::new(generator);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).current_dir(cargo.root());

@@ -56,7 +56,7 @@ impl Run {
 
 /// Injects each bug, prints whether it was caught, and writes the report.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
-    let faults = build_faults(cargo)?;
+    let faults = build_fault_injection_binary(cargo)?;
     // Use the fault-injection binary everywhere, so that runs differ only in the injected bug.
     let binaries = Binaries { product: Some(&faults), faults: Some(&faults) };
     let suite = cargo.build_test(SUITES, SUITE)?;
@@ -93,14 +93,14 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
 }
 
 /// Builds the binary with crash points and planted bugs, and returns its path.
-pub fn build_faults(cargo: &Cargo) -> Result<PathBuf> {
+pub fn build_fault_injection_binary(cargo: &Cargo) -> Result<PathBuf> {
     let mut messages = String::new();
     let end = bounded::run(cargo.build_command(Build::Faults), BUILD_LIMIT, |line| {
         messages.push_str(line);
         messages.push('\n');
     })?;
     ensure!(end.is_success(), "the build with faults failed");
-    cargo.set_aside(&parse_artifacts(&messages))
+    cargo.copy_fault_injection_binary(&parse_artifacts(&messages))
 }
 
 /// Runs the whole suite without an injected bug. If `planted` names a bug and a test, runs only that test, with the bug

@@ -44,7 +44,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     // Build the fault-injection binary before the normal one, because both builds write to the same path; see
     // `test_run::run`.
     let needs_faults = WITH_FAULTS.contains(&wanted.suite.as_str());
-    let faults = if needs_faults { Some(mutations::build_faults(cargo)?) } else { None };
+    let faults = if needs_faults { Some(mutations::build_fault_injection_binary(cargo)?) } else { None };
     let (product, suite) = cargo.build_suite(&wanted.suite)?;
     let binaries = Binaries { product: Some(&product), faults: faults.as_deref() };
     let mut command = test_command(&suite, binaries, &wanted.filters);
@@ -73,7 +73,7 @@ fn run_once(command: &Command, output: &Path) -> Result<Run> {
     let mut tally = Tally::default();
     let mut skipped = 0;
     let began = Instant::now();
-    let end = bounded::run_leashed(command, PROCESS_SUITE_LIMIT, |line| {
+    let end = bounded::run_with_watchdog(command, PROCESS_SUITE_LIMIT, |line| {
         if written.is_ok() {
             written = writeln!(file, "{line}");
         }

@@ -88,7 +88,7 @@ pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = minutes_and_seed(FUZZ_MINUTES, arguments)?;
     // Default to a seed from the current time, so that this run tries new inputs. The normal tests already cover the
     // small seeds.
-    let seed = seed.map_or_else(time_as_seed, Ok)?;
+    let seed = seed.map_or_else(seed_from_current_time, Ok)?;
     let lasts = Duration::from_secs(minutes * 60);
     let run = LongRun {
         title: "fuzz",
@@ -103,7 +103,7 @@ pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
-fn time_as_seed() -> Result<u64> {
+fn seed_from_current_time() -> Result<u64> {
     let seconds = long_run::printed(Command::new("date").arg("+%s"))?;
     seconds.parse().with_context(|| format!("{seconds}: not a time"))
 }

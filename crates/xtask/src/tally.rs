@@ -27,7 +27,7 @@ impl Tally {
     }
 
     /// Parses `3 passed, 0 failed`, optionally followed by `, 1 skipped`. Returns `None` for any other line.
-    pub fn from_closing_line(line: &str) -> Option<Tally> {
+    pub fn from_summary_line(line: &str) -> Option<Tally> {
         let mut counts = line.trim().split(", ");
         let mut count = |what: &str| counts.next().map(|part| part.strip_suffix(what)?.trim().parse::<u64>().ok());
         let (passed, failed) = (count("passed")??, count("failed")??);
@@ -93,10 +93,10 @@ mod tests {
         tally += Tally { passed: 2, failed: 0, skipped: 0 };
         assert_eq!(tally.to_string(), "42 passed, 1 failed");
         for tally in [tally, Tally { skipped: 3, ..tally }] {
-            assert_eq!(Tally::from_closing_line(&tally.to_string()), Some(tally));
+            assert_eq!(Tally::from_summary_line(&tally.to_string()), Some(tally));
         }
         for line in ["", "ok  3 passed", "3 passed", "3 passed, none failed", "3 passed, 1 failed, 2 lost"] {
-            assert_eq!(Tally::from_closing_line(line), None, "{line}");
+            assert_eq!(Tally::from_summary_line(line), None, "{line}");
         }
     }
 

@@ -58,7 +58,7 @@ struct Run<'a> {
 /// Runs the tests whose names contain one of the filters, or all tests if there is no filter.
 pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     let deadline = Instant::now() + RUN_LIMIT;
-    cargo.make_room()?;
+    cargo.ensure_disk_space()?;
     let mut run = Run { cargo, filters, deadline, tally: Tally::default(), failures: Vec::new() };
     run.layering()?;
     run.pure_crates()?;
@@ -141,7 +141,7 @@ impl Run<'_> {
         }
         let mut artifacts = parse_artifacts(&messages);
         if build == Build::Faults {
-            artifacts.binaries = vec![("conclave".to_owned(), self.cargo.set_aside(&artifacts)?)];
+            artifacts.binaries = vec![("conclave".to_owned(), self.cargo.copy_fault_injection_binary(&artifacts)?)];
         }
         Ok(Some(artifacts))
     }
@@ -173,7 +173,12 @@ impl Run<'_> {
         }
         for (kit, mut command) in acceptance::commands(Path::new(&folder), binary, self.cargo.root()) {
             command.stdin(Stdio::null());
-            self.counted_by(Tally::from_closing_line, &format!("acceptance kit {kit}"), command, KIT_LIMIT)?;
+            self.run_and_count_with_parser(
+                Tally::from_summary_line,
+                &format!("acceptance kit {kit}"),
+                command,
+                KIT_LIMIT,
+            )?;
         }
         Ok(())
     }
@@ -186,10 +191,10 @@ impl Run<'_> {
 
     /// Runs `command`, prints its output, and adds its test results to the totals.
     fn counted(&mut self, name: &str, command: Command, limit: Duration) -> Result<()> {
-        self.counted_by(Tally::from_result_line, name, command, limit)
+        self.run_and_count_with_parser(Tally::from_result_line, name, command, limit)
     }
 
-    fn counted_by(
+    fn run_and_count_with_parser(
         &mut self,
         read: fn(&str) -> Option<Tally>,
         name: &str,

@@ -182,10 +182,10 @@ impl Editor {
     /// Handles a message from the editor. Some output is deferred until [`settle`](Self::settle).
     pub fn hear(&mut self, message: Message<'_>, out: &mut Outputs) {
         if !matches!(message, Message::Update(_)) {
-            self.push_typed(out);
+            self.push_buffered_updates(out);
         }
         match message {
-            Message::SyncStep1(vector) => self.bring_up_to_date(vector, out),
+            Message::SyncStep1(vector) => self.handle_sync_step_1(vector, out),
             Message::SyncStep2(update) => {
                 let messages = self.awaited.take().unwrap_or(0);
                 self.push(Bytes::copy_from_slice(update), Origin { messages, is_answer: true }, out);
@@ -213,15 +213,15 @@ impl Editor {
     pub fn take(&mut self, frame: ServerFrame, out: &mut Outputs) {
         let Some(body) = frame.body else { return };
         if frame.reply_to != 0 {
-            self.take_answer(frame.reply_to, body, out);
+            self.handle_room_reply(frame.reply_to, body, out);
             return;
         }
         match body {
             Response::EventBatch(batch) => match batch.events() {
-                Ok(events) => events.into_iter().for_each(|event| self.take_event(event, out)),
+                Ok(events) => events.into_iter().for_each(|event| self.handle_room_event(event, out)),
                 Err(_) => out.close = Some(Close::new(Close::INTERNAL, "an event cannot be read")),
             },
-            Response::Live(live) if frame.subscription == DOCUMENT => self.take_live(live, out),
+            Response::Live(live) if frame.subscription == DOCUMENT => self.handle_live_frame(live, out),
             Response::Status(status) if frame.subscription == DOCUMENT => close(&status, out),
             Response::Welcome(Welcome { limits: Some(limits), .. }) if limits.max_update_bytes > 0 => {
                 self.max_update_bytes = limits.max_update_bytes as usize;
@@ -259,7 +259,7 @@ impl Editor {
     /// Flushes the batched updates in both directions, and sends an acknowledgement if one is due. Call it after each
     /// batch of input.
     pub fn settle(&mut self, out: &mut Outputs) {
-        self.push_typed(out);
+        self.push_buffered_updates(out);
         self.send_updates(out);
         if self.pushes.owes_acknowledgement() {
             let acknowledged = self.pushes.acknowledge();
@@ -267,7 +267,7 @@ impl Editor {
         }
     }
 
-    fn bring_up_to_date(&mut self, vector: &[u8], out: &mut Outputs) {
+    fn handle_sync_step_1(&mut self, vector: &[u8], out: &mut Outputs) {
         // A Hocuspocus provider counts its own sync step 1 as an unsaved change. Count it here too, so that it is
         // confirmed once the editor's sync step 2 is durable.
         *self.awaited.get_or_insert(0) += 1;
@@ -307,19 +307,19 @@ impl Editor {
     fn retry_refused(&mut self, out: &mut Outputs) {
         // Do not send another sync step 1 while one is unanswered. The editor's answer to it will include the rejected
         // updates anyway.
-        if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_turn) {
+        if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_retry_if_due) {
             self.times_asked = 0;
             self.ask(out);
         }
     }
 
-    fn push_typed(&mut self, out: &mut Outputs) {
+    fn push_buffered_updates(&mut self, out: &mut Outputs) {
         for Gathered { update, count } in self.pushes.typed() {
             self.push(update, Origin { messages: count as u64, is_answer: false }, out);
         }
     }
 
-    fn take_answer(&mut self, sequence: u64, body: Response, out: &mut Outputs) {
+    fn handle_room_reply(&mut self, sequence: u64, body: Response, out: &mut Outputs) {
         let refusal = match body {
             Response::Status(status) => Some(status),
             _ => None,
@@ -327,7 +327,7 @@ impl Editor {
         match self.asked.remove(&sequence) {
             None => {
                 let settled = self.pushes.answered(sequence, refusal, &mut self.room);
-                self.settle_push(settled, out);
+                self.handle_push_outcome(settled, out);
                 self.send_pushes(out);
             }
             Some(Asked::Document) => {
@@ -348,7 +348,7 @@ impl Editor {
         }
     }
 
-    fn take_event(&mut self, event: Event, out: &mut Outputs) {
+    fn handle_room_event(&mut self, event: Event, out: &mut Outputs) {
         match event.kind {
             Some(Kind::DocumentUpdate(update)) => self.news.take(update),
             Some(Kind::DocumentAwareness(awareness)) => {
@@ -375,12 +375,12 @@ impl Editor {
         out.to_editor.extend(updates.iter().map(|update| self.options.dialect.update(update)));
         if self.phase == Phase::Live {
             updates.iter().filter_map(|update| clocks_of(update).ok()).for_each(|clocks| clocks.raise(&mut self.room));
-            self.ask_for_the_rest(out);
+            self.request_deferred_updates(out);
         }
     }
 
     /// Requests the deferred updates again once other clients have filled a clock gap that they depend on.
-    fn ask_for_the_rest(&mut self, out: &mut Outputs) {
+    fn request_deferred_updates(&mut self, out: &mut Outputs) {
         let is_missing =
             |required: &RequiredClock| self.room.get(&required.client).is_none_or(|clock| *clock < required.clock);
         if self.awaited.is_none() && !self.missing.iter().all(is_missing) {
@@ -390,7 +390,7 @@ impl Editor {
         }
     }
 
-    fn take_live(&mut self, live: Live, out: &mut Outputs) {
+    fn handle_live_frame(&mut self, live: Live, out: &mut Outputs) {
         self.send_updates(out);
         // Never lower a known clock. The state vector in this `Live` frame may be older than updates that the room has
         // already confirmed.

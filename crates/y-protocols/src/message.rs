@@ -96,7 +96,7 @@ pub enum Message<'a> {
 impl<'a> Message<'a> {
     /// Reads one message of y-websocket.
     pub fn read(bytes: &'a [u8]) -> Result<Message<'a>, MessageError> {
-        Self::read_on(&mut Reader::new(bytes))
+        Self::read_message_body(&mut Reader::new(bytes))
     }
 
     /// Reads one message of Hocuspocus, and the name before it. A ping or pong of the connection has no name.
@@ -107,11 +107,11 @@ impl<'a> Message<'a> {
             _ => {}
         }
         let mut reader = Reader::new(bytes);
-        Ok((reader.text()?, Self::read_on(&mut reader)?))
+        Ok((reader.text()?, Self::read_message_body(&mut reader)?))
     }
 
     // Trailing bytes are ignored, as editors do, because later protocol versions may append fields.
-    fn read_on(reader: &mut Reader<'a>) -> Result<Message<'a>, MessageError> {
+    fn read_message_body(reader: &mut Reader<'a>) -> Result<Message<'a>, MessageError> {
         Ok(match reader.number()? {
             kind::SYNC => match reader.number()? {
                 sync::STEP_1 => Message::SyncStep1(reader.bytes()?),
@@ -187,7 +187,7 @@ impl Dialect {
     /// Encodes the Hocuspocus message that confirms a valid token. Returns `None` for y-websocket, which sends its
     /// token in the URL.
     pub fn authenticated(&self, read_only: bool) -> Option<Vec<u8>> {
-        let mut bytes = self.begin_own(kind::AUTH)?;
+        let mut bytes = self.begin_hocuspocus_message(kind::AUTH)?;
         bytes.put_number(auth::AUTHENTICATED);
         bytes.put_text(if read_only { "readonly" } else { "read-write" });
         Some(bytes)
@@ -195,7 +195,7 @@ impl Dialect {
 
     /// Encodes the Hocuspocus message that reports one step 2 or update as durable or as rejected.
     pub fn sync_status(&self, durable: bool) -> Option<Vec<u8>> {
-        let mut bytes = self.begin_own(kind::SYNC_STATUS)?;
+        let mut bytes = self.begin_hocuspocus_message(kind::SYNC_STATUS)?;
         // The status is a lib0 signed varint, in which 0 and 1 encode as themselves.
         bytes.push(u8::from(durable));
         Some(bytes)
@@ -203,14 +203,14 @@ impl Dialect {
 
     /// Encodes a Hocuspocus stateless (application-defined) message.
     pub fn stateless(&self, payload: &str) -> Option<Vec<u8>> {
-        let mut bytes = self.begin_own(kind::STATELESS)?;
+        let mut bytes = self.begin_hocuspocus_message(kind::STATELESS)?;
         bytes.put_text(payload);
         Some(bytes)
     }
 
     /// Encodes the Hocuspocus message that closes one document and leaves the socket open.
     pub fn close(&self, reason: &str) -> Option<Vec<u8>> {
-        let mut bytes = self.begin_own(kind::CLOSE)?;
+        let mut bytes = self.begin_hocuspocus_message(kind::CLOSE)?;
         bytes.put_text(reason);
         Some(bytes)
     }
@@ -237,7 +237,7 @@ impl Dialect {
     }
 
     /// Starts a message of a Hocuspocus-only kind. Returns `None` for y-websocket.
-    fn begin_own(&self, kind: u64) -> Option<Vec<u8>> {
+    fn begin_hocuspocus_message(&self, kind: u64) -> Option<Vec<u8>> {
         matches!(self, Dialect::Hocuspocus { .. }).then(|| self.begin(kind, 0))
     }
 }

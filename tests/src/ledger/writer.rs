@@ -41,7 +41,7 @@ pub async fn write(client: Client, book: SharedBook, mut stop: watch::Receiver<b
     while !*stop.borrow() {
         match Session::open(&client, &room).await {
             Ok(session) => {
-                use_session(&session, &book, &mut pace, &mut stop).await;
+                write_until_session_ends(&session, &book, &mut pace, &mut stop).await;
                 session.close().await;
             }
             Err(_) => tokio::time::sleep(OPEN_AGAIN_AFTER).await,
@@ -51,7 +51,12 @@ pub async fn write(client: Client, book: SharedBook, mut stop: watch::Receiver<b
 }
 
 /// Writes until the session is lost or the writer is stopped, then waits for all responses.
-async fn use_session(session: &Session, book: &SharedBook, pace: &mut Interval, stop: &mut watch::Receiver<bool>) {
+async fn write_until_session_ends(
+    session: &Session,
+    book: &SharedBook,
+    pace: &mut Interval,
+    stop: &mut watch::Receiver<bool>,
+) {
     let mut in_flight: FuturesUnordered<BoxFuture<'static, Answer>> = FuturesUnordered::new();
     let mut is_lost = false;
     while !is_lost && !*stop.borrow() || !in_flight.is_empty() {

@@ -19,7 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 
 use super::clock;
-use super::tools::{has_tool, tool, tool_line};
+use super::tools::{has_tool, run_command_line, tool};
 
 /// Environment variable that is set in the process inside the namespaces.
 const INSIDE: &str = "CONCLAVE_ENCLOSED_TEST";
@@ -53,7 +53,7 @@ where
     } else if let Err(lack) = check(needs) {
         return report_skipped(name, &format!("{lack:#}"));
     } else {
-        run_again_inside(name)
+        rerun_test_in_namespaces(name)
     };
     if let Err(error) = ran {
         // Omit the backtrace, which adds nothing to the error's context chain.
@@ -67,9 +67,9 @@ where
 ///   namespace.
 /// - Brings up loopback, which is down in a new network namespace.
 fn prepare_inside() -> Result<()> {
-    tool_line("mount -t tmpfs tmpfs /run")?;
-    tool_line("mount -t tmpfs tmpfs /dev/shm")?;
-    tool_line("ip link set lo up").map(drop)
+    run_command_line("mount -t tmpfs tmpfs /run")?;
+    run_command_line("mount -t tmpfs tmpfs /dev/shm")?;
+    run_command_line("ip link set lo up").map(drop)
 }
 
 fn run<F: Future<Output = Result<()>>>(within: Duration, test: impl FnOnce() -> F) -> Result<()> {
@@ -77,7 +77,7 @@ fn run<F: Future<Output = Result<()>>>(within: Duration, test: impl FnOnce() -> 
     runtime.block_on(async { tokio::time::timeout(within, test()).await.context("the test took too long")? })
 }
 
-fn run_again_inside(name: &str) -> Result<()> {
+fn rerun_test_in_namespaces(name: &str) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);

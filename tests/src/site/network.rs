@@ -6,7 +6,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::tools::tool_line;
+use super::tools::run_command_line;
 
 /// Address of the test's namespace on the bridge. The gateway listens on it.
 pub const EDGE: &str = "10.77.0.254";
@@ -20,17 +20,17 @@ pub struct Network {
 impl Network {
     /// Creates the bridge and the hosts' namespaces. Must run in the test's own network namespace.
     pub fn new(hosts: usize) -> Result<Network> {
-        tool_line("ip link add switch type bridge")?;
-        tool_line(&format!("ip address add {EDGE}/24 dev switch"))?;
-        tool_line("ip link set switch up")?;
+        run_command_line("ip link add switch type bridge")?;
+        run_command_line(&format!("ip address add {EDGE}/24 dev switch"))?;
+        run_command_line("ip link set switch up")?;
         for index in 0..hosts {
             let (name, address) = (namespace(index), ip(index));
-            tool_line(&format!("ip netns add {name}"))?;
-            tool_line(&format!("ip link add wire-{index} type veth peer name eth0 netns {name}"))?;
-            tool_line(&format!("ip link set wire-{index} master switch up"))?;
-            tool_line(&format!("ip -n {name} address add {address}/24 dev eth0"))?;
-            tool_line(&format!("ip -n {name} link set eth0 up"))?;
-            tool_line(&format!("ip -n {name} link set lo up"))?;
+            run_command_line(&format!("ip netns add {name}"))?;
+            run_command_line(&format!("ip link add wire-{index} type veth peer name eth0 netns {name}"))?;
+            run_command_line(&format!("ip link set wire-{index} master switch up"))?;
+            run_command_line(&format!("ip -n {name} address add {address}/24 dev eth0"))?;
+            run_command_line(&format!("ip -n {name} link set eth0 up"))?;
+            run_command_line(&format!("ip -n {name} link set lo up"))?;
         }
         Ok(Network { hosts })
     }
@@ -74,7 +74,8 @@ impl Network {
     /// Returns the number of packets that a host's firewall has dropped, as proof that a partition took effect.
     pub fn dropped(&self, index: usize) -> Result<u64> {
         let name = namespace(index);
-        let rules = tool_line(&format!("nsenter --net=/run/netns/{name} -- iptables --wait --list --verbose --exact"))?;
+        let rules =
+            run_command_line(&format!("nsenter --net=/run/netns/{name} -- iptables --wait --list --verbose --exact"))?;
         let of_rule = |line: &str| {
             let mut words = line.split_whitespace();
             let packets = words.next()?.parse::<u64>().ok()?;
@@ -90,14 +91,14 @@ impl Network {
 /// Acts on the current network namespace, which must be the test's own.
 pub fn drop_packets(address: &str) -> Result<()> {
     let port = port_of(address)?;
-    let connections = tool_line(&format!("ss --no-header --numeric --tcp state established dport = :{port}"))?;
+    let connections = run_command_line(&format!("ss --no-header --numeric --tcp state established dport = :{port}"))?;
     ensure!(!connections.trim().is_empty(), "nobody is connected to {address}");
     for connection in connections.lines() {
         let client = connection.split_whitespace().find(|word| word.contains(':'));
         let client = port_of(client.with_context(|| format!("no address in {connection:?}"))?)?;
         for (from, to) in [(client, port), (port, client)] {
             let rule = format!("--protocol tcp --source-port {from} --destination-port {to} --jump DROP");
-            tool_line(&format!("iptables --wait --append INPUT {rule}"))?;
+            run_command_line(&format!("iptables --wait --append INPUT {rule}"))?;
         }
     }
     Ok(())
@@ -110,7 +111,7 @@ fn port_of(address: &str) -> Result<u16> {
 
 fn firewall(index: usize, rule: &str) -> Result<()> {
     let name = namespace(index);
-    tool_line(&format!("nsenter --net=/run/netns/{name} -- iptables --wait {rule}")).map(drop)
+    run_command_line(&format!("nsenter --net=/run/netns/{name} -- iptables --wait {rule}")).map(drop)
 }
 
 fn namespace(index: usize) -> String {

@@ -42,7 +42,7 @@ impl Supervisor {
         let now = Instant::now();
         let mut noticed = Vec::new();
         for host in 0..self.waiting.len() {
-            if let Some(status) = cluster.host_ended(host)? {
+            if let Some(status) = cluster.poll_host_exit_status(host)? {
                 noticed.push(HostExit { host, status, at: now });
                 self.waiting[host] = Some(now + START_AGAIN_AFTER);
             }

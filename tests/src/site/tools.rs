@@ -17,7 +17,7 @@ pub fn tool<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> Result<String> {
 }
 
 /// Like [`tool`], with the program and its arguments in one space-separated string.
-pub fn tool_line(line: &str) -> Result<String> {
+pub fn run_command_line(line: &str) -> Result<String> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let (program, arguments) = words.split_first().context("an empty command")?;
     tool(program, arguments)

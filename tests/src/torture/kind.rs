@@ -130,7 +130,7 @@ impl Kind {
 
     /// Returns true for network partitions. Only one partition may be active at a time: healing removes all firewall
     /// rules, and would end a second partition too.
-    pub fn is_a_cut(self) -> bool {
+    pub fn is_network_partition(self) -> bool {
         matches!(self, Kind::Isolate | Kind::CutFromPeers | Kind::OneWay)
     }
 
@@ -146,7 +146,7 @@ impl Kind {
     }
 
     /// Returns true if a host is allowed to exit because of this fault.
-    pub fn ends_hosts(self) -> bool {
+    pub fn may_make_host_exit(self) -> bool {
         matches!(self, Kind::DiskError | Kind::Damage) || self.fills_a_disk()
     }
 }

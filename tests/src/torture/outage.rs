@@ -48,7 +48,7 @@ impl Distribution {
 /// Returns the outage times, grouped by kind of fault. Each fault contributes one time for every room whose leader it
 /// hit. An outage time is the room's longest gap between acknowledged writes, from the start of the fault until shortly
 /// after the fault is healed.
-pub fn by_kind(history: &History) -> BTreeMap<String, Distribution> {
+pub fn outage_times_by_fault_kind(history: &History) -> BTreeMap<String, Distribution> {
     let writes = writes(history);
     let mut durations: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
     for fault in &history.faults {
@@ -69,8 +69,8 @@ pub fn failovers(history: &History, kind: &str) -> Distribution {
     let mut durations = Vec::new();
     for fault in history.faults.iter().filter(|fault| fault.kind == kind) {
         for room in &fault.rooms {
-            let Some(end) = next_write(&writes[*room], fault.began) else { continue };
-            if history.faults.iter().all(|other| other == fault || is_apart(other, fault.began, end)) {
+            let Some(end) = first_write_after_failover(&writes[*room], fault.began) else { continue };
+            if history.faults.iter().all(|other| other == fault || is_outside_time_range(other, fault.began, end)) {
                 durations.push(Duration::from_micros(end - fault.began));
             }
         }
@@ -98,12 +98,12 @@ fn longest(writes: &[u64], from: u64, until: u64) -> Option<Duration> {
 /// Returns the time at which writes resumed after a kill. Responses that were already in flight still arrive just after
 /// the kill, and must not count. So this takes the longest gap between writes that starts near the kill, and returns
 /// its end.
-fn next_write(writes: &[u64], killed: u64) -> Option<u64> {
+fn first_write_after_failover(writes: &[u64], killed: u64) -> Option<u64> {
     let gaps = writes.windows(2).filter(|pair| pair[1] > killed && pair[0] <= killed + ON_ITS_WAY_US);
     gaps.max_by_key(|pair| pair[1] - pair[0].max(killed)).map(|pair| pair[1])
 }
 
-fn is_apart(fault: &Fault, from: u64, until: u64) -> bool {
+fn is_outside_time_range(fault: &Fault, from: u64, until: u64) -> bool {
     fault.began > until || fault.ended.is_some_and(|ended| ended + CALM_US < from)
 }
 
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn the_longest_write_gap_after_a_fault_is_attributed_to_it() {
         let history = history(&[900, 1_050, 2_500, 2_600, 9_900], &[("kill", 1_000, 2_000)]);
-        let found = by_kind(&history);
+        let found = outage_times_by_fault_kind(&history);
         assert_eq!(found["kill"].longest(), Duration::from_millis(7_300));
         assert_eq!(failovers(&history, "kill").longest(), Duration::from_millis(1_500));
     }

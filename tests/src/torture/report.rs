@@ -40,7 +40,7 @@ impl Summary {
             endings: stage.endings(),
             full_disks_noticed: stage.full_disks_noticed(),
             tally: verdict.tally().clone(),
-            outages: outage::by_kind(history),
+            outages: outage::outage_times_by_fault_kind(history),
             failovers: outage::failovers(history, &Kind::KillLeader.to_string()),
             wrong,
             violations,
@@ -52,7 +52,7 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Summary { seconds, seed, endings, full_disks_noticed, tally, violations, .. } = self;
         writeln!(f, "- time: {seconds} s, seed {seed}")?;
-        writeln!(f, "- operations: {}, faults: {}", tally.all(), tally.all_faults())?;
+        writeln!(f, "- operations: {}, faults: {}", tally.all(), tally.total_fault_count())?;
         writeln!(f, "- hosts that ended by themselves and were started again: {endings}")?;
         writeln!(f, "- full disks that ended their host: {full_disks_noticed}")?;
         writeln!(f, "- violations of {} invariants: {violations}", INVARIANTS.len())?;

@@ -104,9 +104,9 @@ impl Schedule {
     /// Chooses the hosts for a fault. Returns `None` if the fault cannot start now.
     fn victims(&mut self, kind: Kind, situation: &Situation) -> Option<Vec<usize>> {
         let active = &situation.active;
-        let has_a_cut = active.iter().any(|choice| choice.kind.is_a_cut());
+        let has_a_cut = active.iter().any(|choice| choice.kind.is_network_partition());
         let is_too_early = kind.needs_full_replication() && !(active.is_empty() && situation.is_whole);
-        if active.len() >= MAX_CONCURRENT_FAULTS || kind.is_a_cut() && has_a_cut || is_too_early {
+        if active.len() >= MAX_CONCURRENT_FAULTS || kind.is_network_partition() && has_a_cut || is_too_early {
             return None;
         }
         let is_free = |host: &usize| !active.iter().any(|choice| choice.hosts.contains(host));

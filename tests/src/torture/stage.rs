@@ -128,12 +128,12 @@ impl FaultInjector {
     }
 
     /// Returns true if no fault is active.
-    pub fn is_calm(&self) -> bool {
+    pub fn has_no_active_fault(&self) -> bool {
         self.active.is_empty()
     }
 
     /// Returns true if every replica exists and has caught up.
-    pub async fn is_whole(&self) -> bool {
+    pub async fn is_fully_replicated(&self) -> bool {
         let whole = tokio::time::timeout(REPLICATED_WITHIN, status::whole(self.site.cluster())).await;
         whole.is_ok_and(|whole| whole.is_ok())
     }
@@ -143,7 +143,7 @@ impl FaultInjector {
         let rooms = leaders.iter().enumerate().filter(|(_, leader)| is_hit(leader)).map(|(room, _)| room).collect();
         let detail = format!("hosts {:?} for {:.1?}", choice.hosts, choice.lasts);
         eprintln!("{}: {detail}", choice.kind);
-        for host in choice.hosts.iter().filter(|_| choice.kind.ends_hosts()) {
+        for host in choice.hosts.iter().filter(|_| choice.kind.may_make_host_exit()) {
             self.excused[*host] = Some(Instant::now() + choice.lasts + AFTERMATH);
         }
         let begun = self.faults.begin(&choice.kind.to_string(), detail, rooms);

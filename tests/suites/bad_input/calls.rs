@@ -50,7 +50,7 @@ impl Call {
             As::Nobody => place.raw.clone(),
             As::Authorization(authorization) => place.raw.with_authorization(&authorization)?,
             As::ToHost(None) => place.host.clone(),
-            As::ToHost(Some(claims)) => place.host.with_binary(conclave_auth::CLAIMS_HEADER, &claims),
+            As::ToHost(Some(claims)) => place.host.with_binary_header(conclave_auth::CLAIMS_HEADER, &claims),
         };
         match client.first(self.method, self.messages).await {
             Ok(answer) => bail!("the call succeeded with {} bytes", answer.unwrap_or_default().len()),

@@ -7,7 +7,7 @@ use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::{DescribeDocumentRequest, NewMessage, PostMessageRequest, PushUpdateRequest, Subscribe};
 use conclave_tests::cluster::Cluster;
 use conclave_types::YjsClient;
-use conclave_workload::news::{Assembly, News, ROOT, described_text, news};
+use conclave_workload::news::{Assembly, News, ROOT, news, root_text_from_json};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -47,7 +47,7 @@ impl Companions {
         Ok(Companions {
             client,
             stop,
-            writing: tokio::spawn(write_until(writer, stopped, wrote)),
+            writing: tokio::spawn(write_until_stopped(writer, stopped, wrote)),
             reading_log: tokio::spawn(read_log(log, end.clone())),
             reading_document: tokio::spawn(read_document(document, end)),
             reader,
@@ -66,14 +66,14 @@ impl Companions {
         }
         let describe = DescribeDocumentRequest { name: DOCUMENT.into(), ..Default::default() };
         let described = self.client.describe_document(describe).await?;
-        ensure!(described_text(&described.json)? == text, "the reader's text is not the document's");
+        ensure!(root_text_from_json(&described.json)? == text, "the reader's text is not the document's");
         writer.close().await;
         self.reader.close().await;
         Ok(())
     }
 }
 
-async fn write_until(
+async fn write_until_stopped(
     session: Session,
     mut stopped: oneshot::Receiver<()>,
     wrote: watch::Sender<Option<usize>>,

@@ -29,12 +29,12 @@ pub fn bad_name(field: &str) -> Expected {
 }
 
 /// Expects the error for a field that is not a valid Yjs update or state vector.
-pub fn no_update(field: &str) -> Expected {
+pub fn invalid_yjs_update(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::UpdateInvalid).with("field", field).telling("rule")
 }
 
 /// Expects the error for an update that depends on updates which the document lacks.
-pub fn need_sync() -> Expected {
+pub fn need_sync_error() -> Expected {
     refused(Code::FailedPrecondition, ErrorReason::NeedSync)
 }
 
@@ -52,7 +52,7 @@ pub fn ahead(after_revision: u64) -> Expected {
     error.with("after_revision", after_revision).telling("revision")
 }
 
-pub fn other_room() -> Expected {
+pub fn other_room_error() -> Expected {
     refused(Code::InvalidArgument, ErrorReason::OtherRoom)
 }
 
@@ -68,7 +68,7 @@ pub fn too_large(field: &str, limit: usize, actual: usize) -> Expected {
 }
 
 /// Expects the error for a whole request or frame that exceeds its size limit.
-pub fn all_too_large(what: &str, limit: usize, actual: usize) -> Expected {
+pub fn request_too_large(what: &str, limit: usize, actual: usize) -> Expected {
     Expected { code: Code::ResourceExhausted, ..too_large(what, limit, actual) }
 }
 

@@ -5,7 +5,7 @@ mod queues;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use conclave_auth::{OpenRooms, Rights, RoomRights};
+use conclave_auth::{AccessibleRooms, Rights, RoomRights};
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason as Reason;
 use conclave_proto::v1::client_frame::Body;
@@ -19,7 +19,7 @@ use prost::Message;
 use tonic::Code;
 
 use super::calls::{ack, receive, send};
-use super::expected::{Expected, all_too_large, bad_name, invalid, refused, too_large};
+use super::expected::{Expected, bad_name, invalid, refused, request_too_large, too_large};
 use super::place::{Fixture, OTHER_ROOM, QUEUE, ROOM};
 
 pub struct Case {
@@ -58,7 +58,7 @@ impl Case {
                 let reply = session.reply(1).await?;
                 let error = reply.err().context("the frame was served")?;
                 expected.check(&error)?;
-                goes_on(&mut session).await
+                check_session_continues(&mut session).await
             }
         }
     }
@@ -69,7 +69,7 @@ impl Case {
 }
 
 /// Checks that the session still works: a frame with sequence 2 succeeds.
-async fn goes_on(session: &mut RawSession) -> Result<()> {
+async fn check_session_continues(session: &mut RawSession) -> Result<()> {
     session.ask(2, Body::GetRoom(GetRoomRequest { name: ROOM.into(), ..Default::default() }));
     let reply: Result<_, ClientError> = session.reply(2).await?;
     ensure!(reply.is_ok(), "the session does not go on: {reply:?}");
@@ -87,7 +87,7 @@ pub fn table(place: &Fixture) -> Vec<Case> {
     all.extend(live::messages(place));
     all.extend(live::participants(place));
     all.extend(live::subscriptions(place));
-    all.extend(live::other_rooms(place));
+    all.extend(live::frames_naming_another_room(place));
     all.extend(live::unnumbered(place));
     all.extend(live::scopes(place));
     all.extend(queues::requests(place));
@@ -108,7 +108,7 @@ fn openings(place: &Fixture) -> Vec<Case> {
     let with = |token: Result<String>| place.raw.with_token(&token.expect("a token is made")).expect("a header");
     let unauthenticated = |reason| refused(Code::Unauthenticated, reason);
     let opened = |name, reason| ends(name, vec![hello(ROOM)], unauthenticated(reason));
-    let elsewhere = OpenRooms::One("elsewhere".parse().expect("a room"));
+    let elsewhere = AccessibleRooms::One("elsewhere".parse().expect("a room"));
     let of_other_room = || refused(Code::PermissionDenied, Reason::ScopeMissing).with("needs", "a grant for this room");
     vec![
         ends("no frame at all", vec![], no_hello()),
@@ -186,7 +186,7 @@ fn requests(place: &Fixture) -> Vec<Case> {
     let mut receive_none = receive(missing);
     receive_none.create = Some(false);
     vec![
-        ends(place, "a frame over its limit", vec![huge], all_too_large("frame", MAX_FRAME_BYTES, huge_bytes)),
+        ends(place, "a frame over its limit", vec![huge], request_too_large("frame", MAX_FRAME_BYTES, huge_bytes)),
         answers(
             "an item over 256 KiB",
             Body::SendItems(large),
@@ -233,7 +233,7 @@ fn requests(place: &Fixture) -> Vec<Case> {
 fn scopes(place: &Fixture) -> Vec<Case> {
     // Allow reading the room, to check that the session continues.
     let rights = Rights { rooms: RoomRights { read: true, ..Default::default() }, ..Default::default() };
-    let token = place.token("guest", OpenRooms::All, rights).expect("a token is made");
+    let token = place.token("guest", AccessibleRooms::All, rights).expect("a token is made");
     let guest = place.raw.with_token(&token).expect("a header");
     let needs = |name, body, scope: &str| Case {
         name,

@@ -93,7 +93,7 @@ fn unharmed(cluster: &mut Cluster) -> Result<()> {
     let (ended, panics) = (cluster.ended()?, cluster.panics());
     ensure!(ended.is_empty(), "processes ended: {ended:?}");
     ensure!(panics.is_empty(), "{panics:?}");
-    let alarming = cluster.alarming_lines(&EXPECTED_ALARMS)?;
+    let alarming = cluster.unexpected_warnings_and_errors(&EXPECTED_ALARMS)?;
     ensure!(alarming.is_empty(), "unexpected lines:\n{}", alarming.join("\n"));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use conclave_auth::{OpenRooms, Rights, Role, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, Rights, Role, TokenKey, TokenSpec};
 use conclave_client::Client;
 use conclave_proto::v1::{CreateRoomRequest, NewItem, SendItemsRequest};
 use conclave_tests::cluster::Cluster;
@@ -79,7 +79,7 @@ impl Fixture {
         let (kid, secret) = (key.kid.as_str().to_owned(), key.secret.bytes().into());
         let key = TokenKey { kid, project: key.project.clone(), secret };
         let raw = RawClient::connect(&cluster.address()).await?;
-        let admin = raw.with_token(&token(&key, "admin", OpenRooms::All, Rights::admin())?)?;
+        let admin = raw.with_token(&token(&key, "admin", AccessibleRooms::All, Rights::admin())?)?;
         let host_address = cluster.host_address(0).to_owned();
         let host = RawClient::connect(&host_address).await?;
         let gateway_address = cluster.address().trim_start_matches("http://").to_owned();
@@ -92,23 +92,23 @@ impl Fixture {
 
     /// Returns a client on the shared gateway connection, with a valid token for these permissions.
     pub fn with(&self, participant: &str, rights: Rights) -> Result<RawClient> {
-        self.raw.with_token(&self.token(participant, OpenRooms::All, rights)?)
+        self.raw.with_token(&self.token(participant, AccessibleRooms::All, rights)?)
     }
 
     /// Returns an admin client on a separate connection.
     pub async fn apart(&self, participant: &str) -> Result<RawClient> {
-        let token = self.token(participant, OpenRooms::All, Rights::admin())?;
+        let token = self.token(participant, AccessibleRooms::All, Rights::admin())?;
         RawClient::connect(&self.gateway_address).await?.with_token(&token)
     }
 
     /// Returns a validly signed token.
-    pub fn token(&self, participant: &str, rooms: OpenRooms, rights: Rights) -> Result<String> {
+    pub fn token(&self, participant: &str, rooms: AccessibleRooms, rights: Rights) -> Result<String> {
         token(&self.key, participant, rooms, rights)
     }
 
     /// Returns a validly signed token that expired an hour ago.
     pub fn expired_token(&self) -> Result<String> {
-        let spec = spec("admin", OpenRooms::All, Rights::admin())?;
+        let spec = spec("admin", AccessibleRooms::All, Rights::admin())?;
         let long_ago = Timestamp(now()?.0 - 2 * HOUR.as_millis() as u64);
         Ok(conclave_auth::mint(&self.key, &spec, long_ago))
     }
@@ -116,19 +116,19 @@ impl Fixture {
     /// Returns a token with the cluster's key id, but signed with a different secret.
     pub fn forged_token(&self) -> Result<String> {
         let key = TokenKey { secret: [7; 32].into(), ..self.key.clone() };
-        token(&key, "admin", OpenRooms::All, Rights::admin())
+        token(&key, "admin", AccessibleRooms::All, Rights::admin())
     }
 
     /// Returns a token with a key id that the cluster does not know.
     pub fn token_of_unknown_key(&self) -> Result<String> {
         let key = TokenKey { kid: "nobodys".into(), ..self.key.clone() };
-        token(&key, "admin", OpenRooms::All, Rights::admin())
+        token(&key, "admin", AccessibleRooms::All, Rights::admin())
     }
 
     /// Returns a token for another project, signed with this project's key.
     pub fn token_of_other_project(&self) -> Result<String> {
         let key = TokenKey { project: "other".parse()?, ..self.key.clone() };
-        token(&key, "admin", OpenRooms::All, Rights::admin())
+        token(&key, "admin", AccessibleRooms::All, Rights::admin())
     }
 
     /// Returns a validly signed token in which `claims` override the normal claims.
@@ -150,7 +150,7 @@ impl Fixture {
 
     /// Returns the claims of a valid token with an `alg: none` header and no signature.
     pub fn unsigned_token(&self) -> Result<String> {
-        let genuine = self.token("admin", OpenRooms::All, Rights::admin())?;
+        let genuine = self.token("admin", AccessibleRooms::All, Rights::admin())?;
         let claims = genuine.split('.').nth(1).context("a token has three parts")?;
         // {"alg":"none","typ":"JWT"}
         Ok(format!("eyJhbGciOiJub25lIiwidHlwIjoiSldUIn0.{claims}."))
@@ -162,11 +162,11 @@ pub async fn make_room(client: &Client, room: &str) -> Result<()> {
     Ok(())
 }
 
-fn token(key: &TokenKey, participant: &str, rooms: OpenRooms, rights: Rights) -> Result<String> {
+fn token(key: &TokenKey, participant: &str, rooms: AccessibleRooms, rights: Rights) -> Result<String> {
     Ok(conclave_auth::mint(key, &spec(participant, rooms, rights)?, now()?))
 }
 
-fn spec(participant: &str, rooms: OpenRooms, rights: Rights) -> Result<TokenSpec> {
+fn spec(participant: &str, rooms: AccessibleRooms, rights: Rights) -> Result<TokenSpec> {
     Ok(TokenSpec { participant: participant.parse()?, role: Role::User, rooms, rights, lifetime: HOUR })
 }
 

@@ -10,7 +10,7 @@ mod tampering;
 use std::pin::Pin;
 
 use anyhow::{Context, Result, ensure};
-use conclave_auth::{OpenRooms, Rights};
+use conclave_auth::{AccessibleRooms, Rights};
 use conclave_client::ClientError;
 use conclave_proto::v1::ack_deliveries_response::Result as AckResult;
 use conclave_proto::v1::client_frame::Body;
@@ -35,7 +35,7 @@ use super::place::{AUDIENCE, Fixture, OTHER_ROOM, ROOM, make_room};
 type Scenario<'a> = Pin<Box<dyn Future<Output = Result<()>> + 'a>>;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
-    let mut all = of_sessions(place);
+    let mut all = session_and_request_scenarios(place);
     all.extend(poison::all(place));
     all.extend(tampering::all(place));
     all.extend(presence::all(place));
@@ -45,12 +45,12 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     all
 }
 
-fn of_sessions(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
+fn session_and_request_scenarios(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("a late acknowledgement", Box::pin(late_acknowledgement(place))),
-        ("one foreign delivery among good ones", Box::pin(one_foreign_delivery(place))),
-        ("a request id for two requests", Box::pin(request_id_for_two_requests(place))),
-        ("two attachments of one session", Box::pin(two_attachments(place))),
+        ("a late acknowledgement", Box::pin(ack_after_lease_expiry_is_stale(place))),
+        ("one foreign delivery among good ones", Box::pin(one_unknown_delivery_fails_the_whole_ack(place))),
+        ("a request id for two requests", Box::pin(request_id_reused_for_another_request_is_refused(place))),
+        ("two attachments of one session", Box::pin(resuming_a_session_ends_its_old_stream(place))),
         ("one token attached twice", Box::pin(attached_again_with_the_same_token(place))),
         ("a resume token of another room", Box::pin(resume_token_of_another_room(place))),
         ("a resume token of another participant", Box::pin(resume_token_of_another_participant(place))),
@@ -58,8 +58,8 @@ fn of_sessions(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
         ("more bytes than the window", Box::pin(more_bytes_than_the_window(place))),
         ("a room deleted under its session", Box::pin(room_deleted_under_its_session(place))),
         ("frames behind one that ended the stream", Box::pin(frames_after_a_fatal_frame(place))),
-        ("an update after another one", Box::pin(update_after_another(place))),
-        ("a resume token of a room that was there", Box::pin(resume_token_of_a_former_room(place))),
+        ("an update after another one", Box::pin(room_update_with_stale_etag_is_refused(place))),
+        ("a resume token of a room that was there", Box::pin(resume_token_of_a_deleted_room_is_refused(place))),
         ("numbers at their ends", Box::pin(maximum_sequence_numbers(place))),
         ("acknowledging what was never sent", Box::pin(acknowledging_what_was_never_sent(place))),
         ("deadlines at their ends", Box::pin(extreme_deadlines(place))),
@@ -68,7 +68,7 @@ fn of_sessions(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     ]
 }
 
-async fn late_acknowledgement(place: &Fixture) -> Result<()> {
+async fn ack_after_lease_expiry_is_stale(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/late";
     place.client.send_items(send(queue, 1)).await?;
     let lease = Some(Duration { seconds: 1, nanos: 0 });
@@ -90,7 +90,7 @@ async fn late_acknowledgement(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn one_foreign_delivery(place: &Fixture) -> Result<()> {
+async fn one_unknown_delivery_fails_the_whole_ack(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/foreign";
     place.client.send_items(send(queue, 2)).await?;
     place.client.receive_items(receive(queue)).await?;
@@ -102,7 +102,7 @@ async fn one_foreign_delivery(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn request_id_for_two_requests(place: &Fixture) -> Result<()> {
+async fn request_id_reused_for_another_request_is_refused(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/repeated";
     let request = SendItemsRequest { request_id: "only-once".into(), ..send(queue, 1) };
     let first = place.client.send_items(request.clone()).await?;
@@ -113,7 +113,7 @@ async fn request_id_for_two_requests(place: &Fixture) -> Result<()> {
     invalid("request_id").check(&error)
 }
 
-async fn two_attachments(place: &Fixture) -> Result<()> {
+async fn resuming_a_session_ends_its_old_stream(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/attached";
     let (mut older, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     older.ask(1, Body::SendItems(send(queue, 1)));
@@ -160,17 +160,17 @@ async fn resume_token_of_another_room(place: &Fixture) -> Result<()> {
     served(&mut session, 1).await?;
     let error = place.admin.attach(hello(OTHER_ROOM, &welcome.resume_token)).await.err().context("attached")?;
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())?;
-    still_there(&mut session).await
+    check_owner_session_still_works(&mut session).await
 }
 
 async fn resume_token_of_another_participant(place: &Fixture) -> Result<()> {
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send("rooms/here/queues/other", 1)));
     served(&mut session, 1).await?;
-    let thief = place.raw.with_token(&place.token("thief", OpenRooms::All, Rights::admin())?)?;
+    let thief = place.raw.with_token(&place.token("thief", AccessibleRooms::All, Rights::admin())?)?;
     let error = thief.attach(hello(ROOM, &welcome.resume_token)).await.err().context("attached")?;
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())?;
-    still_there(&mut session).await
+    check_owner_session_still_works(&mut session).await
 }
 
 async fn more_frames_than_the_window(place: &Fixture) -> Result<()> {
@@ -221,7 +221,7 @@ async fn room_deleted_under_its_session(place: &Fixture) -> Result<()> {
 }
 
 /// A resume token is invalid after its room was deleted and recreated under the same name.
-async fn resume_token_of_a_former_room(place: &Fixture) -> Result<()> {
+async fn resume_token_of_a_deleted_room_is_refused(place: &Fixture) -> Result<()> {
     let room = "rooms/rebuilt";
     make_room(&place.client, room).await?;
     let (mut session, welcome) = place.admin.attach(hello(room, &[])).await?;
@@ -274,12 +274,12 @@ async fn extreme_deadlines(place: &Fixture) -> Result<()> {
         vec![bytes::Bytes::from(request.encode_to_vec())]
     };
     for timeout in ["99999999H", "99999999S", "10S", "an hour", "", "-1S", "999999999999S"] {
-        let call = place.admin.with_text("grpc-timeout", timeout)?.call("RoomService/GetRoom", get()).await;
+        let call = place.admin.with_text_header("grpc-timeout", timeout)?.call("RoomService/GetRoom", get()).await;
         ensure!(call.is_ok(), "with a timeout of {timeout:?}: {call:?}");
     }
     // A call with a zero timeout almost always expires. Its status code depends on which process notices the expiry
     // first, so accept several codes.
-    let late = place.admin.with_text("grpc-timeout", "0n")?.call("RoomService/GetRoom", get()).await;
+    let late = place.admin.with_text_header("grpc-timeout", "0n")?.call("RoomService/GetRoom", get()).await;
     let code = late.map_or_else(|status| status.code(), |_| Code::Ok);
     let allowed = [Code::Ok, Code::DeadlineExceeded, Code::Cancelled, Code::Unavailable];
     ensure!(allowed.contains(&code), "{code:?}");
@@ -298,7 +298,7 @@ async fn frames_after_a_fatal_frame(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn update_after_another(place: &Fixture) -> Result<()> {
+async fn room_update_with_stale_etag_is_refused(place: &Fixture) -> Result<()> {
     let room = "rooms/contested";
     make_room(&place.client, room).await?;
     let get = GetRoomRequest { name: room.into(), ..Default::default() };
@@ -352,7 +352,7 @@ async fn served(session: &mut RawSession, sequence: u64) -> Result<()> {
     session.reply(sequence).await?.map(|_| ()).with_context(|| format!("frame {sequence}"))
 }
 
-async fn still_there(session: &mut RawSession) -> Result<()> {
+async fn check_owner_session_still_works(session: &mut RawSession) -> Result<()> {
     session.ask(2, Body::GetRoom(GetRoomRequest { name: ROOM.into(), ..Default::default() }));
     served(session, 2).await.context("the owner's session was harmed")
 }

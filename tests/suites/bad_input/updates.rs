@@ -68,13 +68,13 @@ pub fn binary(client: u64, bytes: usize) -> Bytes {
 }
 
 /// Encodes an element whose parent is a letter instead of a container.
-pub fn inside_a_letter(client: u64, letter_of: u64) -> Bytes {
+pub fn element_with_a_character_as_parent(client: u64, letter_of: u64) -> Bytes {
     let block = [vec![VALUES, 0], number(letter_of), vec![0, 1, 126]].concat();
     update(client, 0, &[block], &[0])
 }
 
 /// Encodes the longest possible range of garbage-collected elements: seven bytes that represent 2^31 - 1 elements.
-pub fn longest_run() -> Bytes {
+pub fn longest_garbage_collected_range() -> Bytes {
     let most = number(0x7fff_ffff);
     update(1, 0, &[[vec![GARBAGE], most].concat()], &[0])
 }
@@ -159,7 +159,14 @@ fn the_deeply_nested_update_has_200011_bytes() {
 
 #[test]
 fn the_valid_sample_updates_pass_validation() {
-    for update in [everything(9), letter(9), orphan(9, 3), inside_a_letter(9, 8), longest_run(), binary(9, 10_000)] {
+    for update in [
+        everything(9),
+        letter(9),
+        orphan(9, 3),
+        element_with_a_character_as_parent(9, 8),
+        longest_garbage_collected_range(),
+        binary(9, 10_000),
+    ] {
         conclave_document::admit(&update).expect("valid");
     }
 }

@@ -11,23 +11,23 @@ pub type Falsify = fn(&mut History) -> Option<()>;
 
 pub const ALL: [(&str, Falsify); 18] = [
     ("an acknowledged message is lost", lose_message),
-    ("a message is there twice", double_message),
-    ("a byte of a message is wrong", spoil_message),
+    ("a message is there twice", duplicate_message_in_log),
+    ("a byte of a message is wrong", corrupt_message_body),
     ("two messages changed places", swap_messages),
-    ("a refused message is in the log", refuse_message),
-    ("a follower missed a message", miss_message),
-    ("a read is stale", stale_read),
-    ("a token is lost", lose_token),
+    ("a refused message is in the log", mark_stored_message_as_refused),
+    ("a follower missed a message", drop_message_from_subscriber),
+    ("a read is stale", make_read_stale),
+    ("a token is lost", lose_document_edit),
     ("one copy of a document differs", diverge),
     ("an acknowledged item comes back", redeliver),
     ("an item is lost", lose_item),
-    ("an old lease is accepted", accept_twice),
+    ("an old lease is accepted", accept_ack_twice),
     ("a dead letter is lost", lose_dead_letter),
     ("an acknowledged item is dead", dead_letter_acked_item),
-    ("an item is tried too often", try_too_often),
-    ("two items of a group are out at once", group_all),
-    ("an item comes before its time", delay_all),
-    ("a message id has two items", take_twice),
+    ("an item is tried too often", exceed_max_attempts),
+    ("two items of a group are out at once", put_all_items_in_one_group),
+    ("an item comes before its time", mark_all_items_as_delayed),
+    ("a message id has two items", accept_duplicate_item),
 ];
 
 fn lose_message(history: &mut History) -> Option<()> {
@@ -36,7 +36,7 @@ fn lose_message(history: &mut History) -> Option<()> {
     (!log.is_empty()).then(|| log.remove(middle)).map(|_| ())
 }
 
-fn double_message(history: &mut History) -> Option<()> {
+fn duplicate_message_in_log(history: &mut History) -> Option<()> {
     let log = &mut history.endings[0].log;
     let mut again = *log.first()?;
     again.revision = log.last()?.revision + 1;
@@ -44,7 +44,7 @@ fn double_message(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn spoil_message(history: &mut History) -> Option<()> {
+fn corrupt_message_body(history: &mut History) -> Option<()> {
     history.endings[0].log.first_mut()?.value = None;
     Some(())
 }
@@ -56,27 +56,27 @@ fn swap_messages(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn refuse_message(history: &mut History) -> Option<()> {
+fn mark_stored_message_as_refused(history: &mut History) -> Option<()> {
     let is_post = |operation: &Operation| matches!(operation.call, Call::Post { again: false, .. });
     let post = last(history, |operation| is_post(operation) && operation.revision().is_some())?;
     post.outcome = Outcome::Refused { reason: "OVERLOADED".to_owned() };
     Some(())
 }
 
-fn miss_message(history: &mut History) -> Option<()> {
+fn drop_message_from_subscriber(history: &mut History) -> Option<()> {
     let transcript = history.transcripts.iter_mut().find(|transcript| transcript.heard.len() > 2)?;
     transcript.heard.remove(1);
     Some(())
 }
 
-fn stale_read(history: &mut History) -> Option<()> {
+fn make_read_stale(history: &mut History) -> Option<()> {
     let read = last(history, |operation| operation.call == Call::GetRoom && operation.revision().is_some())?;
     let Outcome::Ok { revision, .. } = &mut read.outcome else { return None };
     *revision = 1;
     Some(())
 }
 
-fn lose_token(history: &mut History) -> Option<()> {
+fn lose_document_edit(history: &mut History) -> Option<()> {
     for copy in history.endings[0].copies.iter_mut().filter(|copy| copy.document == 0) {
         let end = copy.text.find(']')?;
         copy.text.replace_range(..=end, "");
@@ -111,7 +111,7 @@ fn lose_item(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn accept_twice(history: &mut History) -> Option<()> {
+fn accept_ack_twice(history: &mut History) -> Option<()> {
     let counted = |operation: &Operation| match operation.answer() {
         Some(Answer::Acked { results }) => results.contains(&AckResult::Acked),
         _ => false,
@@ -139,7 +139,7 @@ fn dead_letter_acked_item(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn try_too_often(history: &mut History) -> Option<()> {
+fn exceed_max_attempts(history: &mut History) -> Option<()> {
     let most = history.queues.iter().map(|rules| rules.max_attempts).max()?;
     let received = history.operations.iter_mut().rev().find_map(|operation| match &mut operation.outcome {
         Outcome::Ok { answer: Answer::Received { deliveries }, .. } => deliveries.last_mut(),
@@ -151,15 +151,15 @@ fn try_too_often(history: &mut History) -> Option<()> {
 }
 
 /// Rewrites the history as if all items had been sent to one group.
-fn group_all(history: &mut History) -> Option<()> {
-    with_options(history, |options| (options.group, options.delay_ms) = (Some(1), 0))
+fn put_all_items_in_one_group(history: &mut History) -> Option<()> {
+    change_all_item_options(history, |options| (options.group, options.delay_ms) = (Some(1), 0))
 }
 
-fn delay_all(history: &mut History) -> Option<()> {
-    with_options(history, |options| options.delay_ms = 60 * 60 * 1_000)
+fn mark_all_items_as_delayed(history: &mut History) -> Option<()> {
+    change_all_item_options(history, |options| options.delay_ms = 60 * 60 * 1_000)
 }
 
-fn with_options(history: &mut History, change: impl Fn(&mut ItemOptions)) -> Option<()> {
+fn change_all_item_options(history: &mut History, change: impl Fn(&mut ItemOptions)) -> Option<()> {
     let mut changed = None;
     for operation in &mut history.operations {
         let Call::Send { options, .. } = &mut operation.call else { continue };
@@ -171,7 +171,7 @@ fn with_options(history: &mut History, change: impl Fn(&mut ItemOptions)) -> Opt
     changed
 }
 
-fn take_twice(history: &mut History) -> Option<()> {
+fn accept_duplicate_item(history: &mut History) -> Option<()> {
     let left_out = history.operations.iter_mut().find_map(|operation| match &mut operation.outcome {
         Outcome::Ok { answer: Answer::Sent { duplicates, .. }, .. } if !duplicates.is_empty() => Some(duplicates),
         _ => None,

@@ -58,7 +58,7 @@ fn a_store_marked_as_damaged_is_still_replaced_after_a_crash() {
         site.stopped(VICTIM).await?;
         site.kill_host(VICTIM)?;
         receipts.send(5).await?;
-        site.start_disarmed(VICTIM)?;
+        site.start_without_crash_point(VICTIM)?;
         replaced(site).await?;
         site.make_leader(VICTIM, ROOM).await?;
         receipts.settle(&[]).await

@@ -10,11 +10,11 @@ use conclave_proto::v1::{DescribeDocumentRequest, PushUpdateRequest};
 use conclave_tests::faults::with_faults;
 use conclave_tests::promise;
 use conclave_types::YjsClient;
-use conclave_workload::news::{ROOT, described_text};
+use conclave_workload::news::{ROOT, root_text_from_json};
 use conclave_workload::patience::eventually;
 use tokio::time::timeout;
 
-use super::{ROOM, VICTIM, on_images};
+use super::{ROOM, VICTIM, layout_with_disk_images};
 
 /// Number of pastes: enough to trigger a document compaction, which starts at 64 KiB of updates.
 const PASTES: usize = 12;
@@ -28,19 +28,19 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 #[test]
 fn a_document_survives_a_crash_before_or_after_its_compaction_swap() {
     let name = "documents::a_document_survives_a_crash_before_or_after_its_compaction_swap";
-    with_faults(name, on_images(), &[], async |site| {
+    with_faults(name, layout_with_disk_images(), &[], async |site| {
         let client = site.cluster().client_with_room("author", ROOM).await?;
         for (round, point) in ["compaction-swap", "compaction-swapped"].into_iter().enumerate() {
             let document = format!("rooms/{ROOM}/documents/pasted-{round}");
-            site.restart_armed(VICTIM, point)?;
+            site.restart_with_crash_point(VICTIM, point)?;
             let text = paste(&client, &document).await?;
             site.stopped(VICTIM).await?;
             site.cut_power(&[VICTIM])?;
-            site.start_disarmed(VICTIM)?;
+            site.start_without_crash_point(VICTIM)?;
             site.make_leader(VICTIM, ROOM).await?;
             let describe = DescribeDocumentRequest { name: document, ..Default::default() };
             let described = || async { Ok(client.describe_document(describe.clone()).await?) };
-            let served = described_text(&eventually("a document", described).await?.json)?;
+            let served = root_text_from_json(&eventually("a document", described).await?.json)?;
             promise!(
                 served == text,
                 "after a crash at {point} a document of {} bytes has {}",

@@ -12,17 +12,17 @@ use conclave_tests::site::{Layout, Wires};
 use conclave_workload::patience::eventually;
 use tokio::time::timeout;
 
-use super::{ROOM, VICTIM, plain, stopped_leading};
+use super::{ROOM, VICTIM, pause_leader_at_crash_point, plain};
 
 /// The leader dies after a send is committed and applied, but before the sender gets the reply.
 #[test]
 fn a_send_retried_after_a_leader_crash_is_applied_once() {
     with_faults("leaders::a_send_retried_after_a_leader_crash_is_applied_once", plain(), &[], async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
-        let sending = stopped_leading(site, receipts, "applied:40").await?;
+        let sending = pause_leader_at_crash_point(site, receipts, "applied:40").await?;
         site.kill_host(VICTIM)?;
         sending.progress(10).await?;
-        site.start_disarmed(VICTIM)?;
+        site.start_without_crash_point(VICTIM)?;
         sending.take_back().await?.settle(&[]).await
     });
 }
@@ -33,7 +33,7 @@ fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
     with_faults("leaders::a_delivery_lost_in_a_leader_crash_is_redelivered", plain(), &[], async |site| {
         let client = site.cluster().client_with_room("consumer", ROOM).await?;
         let queue = format!("rooms/{ROOM}/queues/leased");
-        site.restart_armed(VICTIM, "lease-committed")?;
+        site.restart_with_crash_point(VICTIM, "lease-committed")?;
         site.make_leader(VICTIM, ROOM).await?;
         let items = vec![NewItem { body: "work".into(), ..Default::default() }];
         let request_id = "the only one".to_owned();
@@ -49,7 +49,7 @@ fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
         site.kill_host(VICTIM)?;
         let lost = receiving.await?;
         ensure!(lost.is_err(), "the delivery came though its leader died: {lost:?}");
-        site.start_disarmed(VICTIM)?;
+        site.start_without_crash_point(VICTIM)?;
         let again = eventually("a delivery", || async { Ok(client.receive_items(receive.clone()).await?) }).await?;
         let delivery = again.deliveries.first().and_then(|delivery| delivery.id);
         let attempt = delivery.context("the item was never delivered again")?.attempt;

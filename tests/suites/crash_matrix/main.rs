@@ -46,7 +46,7 @@ const SHORT_LOG: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
 
 /// Returns a layout with disk images, which supports power cuts.
-fn on_images() -> Layout {
+fn layout_with_disk_images() -> Layout {
     Layout { disks: Disks::Images { mib: IMAGE_MIB }, ..plain() }
 }
 
@@ -55,9 +55,9 @@ fn plain() -> Layout {
 }
 
 /// Makes the victim the leader, with a crash point set, and sends items until it pauses there.
-async fn stopped_leading(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
+async fn pause_leader_at_crash_point(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
     receipts.send(5).await?;
-    site.restart_armed(VICTIM, point)?;
+    site.restart_with_crash_point(VICTIM, point)?;
     site.make_leader(VICTIM, ROOM).await?;
     let sending = receipts.keep_sending();
     site.stopped(VICTIM).await?;
@@ -65,10 +65,10 @@ async fn stopped_leading(site: &mut Site, mut receipts: Receipts, point: &str) -
 }
 
 /// Makes the host under test (`VICTIM`) a follower with a crash point set, and sends items until it pauses there.
-async fn stopped_following(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
+async fn pause_follower_at_crash_point(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
     site.make_leader(ALL[1], ROOM).await?;
     receipts.send(5).await?;
-    site.restart_armed(VICTIM, point)?;
+    site.restart_with_crash_point(VICTIM, point)?;
     let sending = receipts.keep_sending();
     site.stopped(VICTIM).await?;
     Ok(sending)

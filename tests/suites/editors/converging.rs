@@ -31,7 +31,7 @@ async fn type_at_start(editor: &mut Editor, words: &[String]) -> Result<()> {
 }
 
 /// Two editors and a gRPC client write to one document concurrently, and the editors see each other's awareness state.
-async fn all_converge(scene: &Fixture, protocol: Protocol) -> Result<()> {
+async fn check_concurrent_writers_converge(scene: &Fixture, protocol: Protocol) -> Result<()> {
     let document = "notes/café 1";
     let mut ada = scene.editor(protocol, document).await?;
     let mut bob = scene.editor(protocol, document).await?;
@@ -69,12 +69,18 @@ async fn all_converge(scene: &Fixture, protocol: Protocol) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn y_websocket_editors_and_a_grpc_client_converge() {
-    play("y_websocket_editors_and_a_grpc_client_converge", async |scene| all_converge(scene, YWebsocket).await).await;
+    play("y_websocket_editors_and_a_grpc_client_converge", async |scene| {
+        check_concurrent_writers_converge(scene, YWebsocket).await
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hocuspocus_editors_and_a_grpc_client_converge() {
-    play("hocuspocus_editors_and_a_grpc_client_converge", async |scene| all_converge(scene, Hocuspocus).await).await;
+    play("hocuspocus_editors_and_a_grpc_client_converge", async |scene| {
+        check_concurrent_writers_converge(scene, Hocuspocus).await
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

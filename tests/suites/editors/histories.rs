@@ -82,7 +82,7 @@ impl History {
 }
 
 /// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
-async fn play_for(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
+async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
     // Wait for the latest feature level. Before that, a new cluster has smaller limits, and editors hold back large
     // pictures.
@@ -132,7 +132,10 @@ async fn copies_are_equal_after_random_histories() {
     let mut seed = seed_of_run("histories") as u32;
     while !left.is_zero() {
         let time = left.min(ROUND);
-        play("copies_are_equal_after_random_histories", async |scene| play_for(time, &mut seed, scene).await).await;
+        play("copies_are_equal_after_random_histories", async |scene| {
+            play_histories_for_duration(time, &mut seed, scene).await
+        })
+        .await;
         left -= time;
     }
 }

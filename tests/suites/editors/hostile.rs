@@ -24,7 +24,7 @@ async fn two_editors(scene: &Fixture, protocol: Protocol, document: &str) -> Res
 
 /// Waits until an editor is told why its edit was refused. A Hocuspocus editor gets the reason as a `stateless` event,
 /// other editors as a `denied` event.
-async fn is_denied(protocol: Protocol, editor: &mut Editor) -> Result<()> {
+async fn wait_for_denial_reason(protocol: Protocol, editor: &mut Editor) -> Result<()> {
     let (event, field) = if protocol == Hocuspocus { ("stateless", "payload") } else { ("denied", "reason") };
     let denied = editor.event(event).await?;
     ensure!(denied[field].as_str().is_some_and(|reason| !reason.is_empty()), "no reason: {denied}");
@@ -40,14 +40,14 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             ada.append("a;").await?;
             bob.until("the first word", |state| state.text == "a;").await?;
             ada.send_version_2().await?;
-            is_denied(protocol, &mut ada).await?;
+            wait_for_denial_reason(protocol, &mut ada).await?;
             ada.append("b;").await?;
             bob.until("a word after it", |state| state.text == "a;b;").await?;
             let is_unsynced = |state: &State| protocol == YWebsocket || state.look.unsynced > Some(0);
             ada.until("what was refused to stay unsynced", is_unsynced).await?;
             // One oversized value, which cannot be split into smaller updates.
             ada.embed(MAX_UPDATE_BYTES + 1).await?;
-            is_denied(protocol, &mut ada).await?;
+            wait_for_denial_reason(protocol, &mut ada).await?;
             bob.append("c;").await?;
             ada.until("what others write", |state| state.text == "a;b;c;").await?;
             // Check that an edit made after the refused oversized value is still stored.
@@ -81,7 +81,7 @@ async fn a_document_at_its_size_limit_allows_reads_and_deletions() {
         let mut reader = scene.editor(YWebsocket, document).await?;
         reader.until("the text", |state| state.text == "text").await?;
         reader.append(&"more".repeat(4 << 10)).await?;
-        is_denied(YWebsocket, &mut reader).await?;
+        wait_for_denial_reason(YWebsocket, &mut reader).await?;
         reader.delete(0, 2).await?;
         writer.until("the deletion, and nothing else", |state| state.text == "xt").await?;
         Ok(())

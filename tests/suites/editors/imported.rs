@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use conclave_tests::editor::typed_offline;
+use conclave_tests::editor::replay_trace_locally;
 use conclave_tests::node::Protocol;
 use conclave_tests::trace::{self, ConcurrentTrace};
 use conclave_workload::patience::eventually;
@@ -27,7 +27,7 @@ async fn first_editor_uploads_a_large_existing_document_completely() {
 }
 
 async fn import(scene: &Fixture, paper: &str, protocol: Protocol, typed: ConcurrentTrace) -> Result<()> {
-    let document = typed_offline(&typed)?;
+    let document = replay_trace_locally(&typed)?;
     let folder = tempfile::tempdir()?;
     let state = folder.path().join(paper);
     std::fs::write(&state, &document)?;

@@ -31,7 +31,7 @@ async fn keep_typing(editor: &mut Editor, writer: String, mut stop: watch::Recei
 
 /// Makes all editors type until the future `losing` completes, and returns the typed words. `losing` injects a fault
 /// and waits for recovery.
-async fn type_through(
+async fn type_during_fault(
     editors: &mut [Editor],
     act: &str,
     losing: impl Future<Output = Result<()>>,
@@ -49,7 +49,7 @@ async fn type_through(
 }
 
 /// Waits until every editor holds exactly these words, all in the same order.
-async fn all_hold(editors: &mut [Editor], words: &[String]) -> Result<Vec<State>> {
+async fn wait_until_editors_hold_words(editors: &mut [Editor], words: &[String]) -> Result<Vec<State>> {
     let mut states = Vec::new();
     for editor in editors {
         states.push(editor.until("all words", |state| state.is_settled() && holds_exactly(&state.text, words)).await?);
@@ -73,8 +73,8 @@ async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
                 reach(&progress, progress.events() + 200).await;
                 Ok(())
             };
-            let mut typed = type_through(&mut editors, "host", losing).await?;
-            for State { look, .. } in all_hold(&mut editors, &typed).await? {
+            let mut typed = type_during_fault(&mut editors, "host", losing).await?;
+            for State { look, .. } in wait_until_editors_hold_words(&mut editors, &typed).await? {
                 ensure!(look.connects == 1, "the loss of a host was seen by an editor: {} connections", look.connects);
             }
             let losing = async {
@@ -84,8 +84,8 @@ async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
                 reach(&progress, progress.events() + 300).await;
                 Ok(())
             };
-            typed.extend(type_through(&mut editors, "gateway", losing).await?);
-            let states = all_hold(&mut editors, &typed).await?;
+            typed.extend(type_during_fault(&mut editors, "gateway", losing).await?);
+            let states = wait_until_editors_hold_words(&mut editors, &typed).await?;
             ensure!(states.iter().all(|state| state.look.connects > 1), "the gateway's end was not seen by an editor");
             let text = scene.text(document).await?;
             ensure!(text == states[0].text, "a program reads another text: {text:?}");

@@ -9,7 +9,7 @@ use conclave_workload::news::ROOT;
 use conclave_workload::patience::eventually;
 use futures::future::try_join_all;
 
-use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, one_path, play};
+use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, play, rights_for_one_path};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Waits until an editor is refused access to its document. For y-websocket, the gateway closes the socket with `code`.
@@ -40,8 +40,8 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
         let expired = minted(&scene.key, Rights::admin(), long_ago)?;
         let forged_by = TokenKey { secret: [7; 32].into(), ..scene.key.clone() };
         let forged = minted(&forged_by, Rights::admin(), now()?)?;
-        let elsewhere = minted(&scene.key, one_path("elsewhere/*", false), now()?)?;
-        let reader = minted(&scene.key, one_path("notes/*", true), now()?)?;
+        let elsewhere = minted(&scene.key, rights_for_one_path("elsewhere/*", false), now()?)?;
+        let reader = minted(&scene.key, rights_for_one_path("notes/*", true), now()?)?;
         for protocol in Protocol::ALL {
             let proper = scene.opening(protocol, "notes/a");
             // Use a document path that contains `..`. Where the path is part of the URL, escape the slash, or the
@@ -83,7 +83,7 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_only_editor_cannot_change_the_document() {
     play("a_read_only_editor_cannot_change_the_document", async |scene| {
-        let reading = minted(&scene.key, one_path("notes/*", true), now()?)?;
+        let reading = minted(&scene.key, rights_for_one_path("notes/*", true), now()?)?;
         for protocol in Protocol::ALL {
             let document = format!("notes/read-{}", protocol.name());
             let mut writer = scene.editor(protocol, &document).await?;
@@ -157,7 +157,7 @@ async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
         });
         // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
         let refused = cases.map(|(protocol, meanwhile)| async move {
-            let refused = comes_back_too_late(scene, protocol, meanwhile).await;
+            let refused = check_reconnect_after_document_is_gone(scene, protocol, meanwhile).await;
             refused.with_context(|| format!("{}: {meanwhile:?}", protocol.name()))
         });
         try_join_all(refused).await?;
@@ -166,11 +166,15 @@ async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
     .await;
 }
 
-async fn comes_back_too_late(scene: &Fixture, protocol: Protocol, meanwhile: Meanwhile) -> Result<()> {
+async fn check_reconnect_after_document_is_gone(
+    scene: &Fixture,
+    protocol: Protocol,
+    meanwhile: Meanwhile,
+) -> Result<()> {
     let document = format!("notes/{meanwhile:?}-{}", protocol.name());
     let elsewhere = format!("{document}-elsewhere");
     let mut editor = scene.editor(protocol, &document).await?;
-    append_as_program(scene, &document, "program;").await?;
+    append_over_grpc(scene, &document, "program;").await?;
     editor.until("what a program wrote", |state| state.text == "program;").await?;
     editor.append("editor;").await?;
     let old_text = "program;editor;";
@@ -190,7 +194,7 @@ async fn comes_back_too_late(scene: &Fixture, protocol: Protocol, meanwhile: Mea
         scene.client.delete_document(request).await?;
     }
     if meanwhile == Meanwhile::Replaced {
-        append_as_program(scene, &document, "new;").await?;
+        append_over_grpc(scene, &document, "new;").await?;
     }
 
     editor.connect().await?;
@@ -210,7 +214,7 @@ async fn comes_back_too_late(scene: &Fixture, protocol: Protocol, meanwhile: Mea
     Ok(())
 }
 
-async fn append_as_program(scene: &Fixture, document: &str, text: &str) -> Result<()> {
+async fn append_over_grpc(scene: &Fixture, document: &str, text: &str) -> Result<()> {
     let edits = vec![TextEdit { insert: text.into(), ..Default::default() }];
     let request = EditTextRequest { name: name_of(document), root: ROOT.into(), edits, ..Default::default() };
     scene.client.edit_text(request).await?;

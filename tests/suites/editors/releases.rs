@@ -42,7 +42,7 @@ async fn edit_together(scene: &Fixture) -> Result<()> {
         words.push(format!("{};", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    all_hold(&mut editors, &words).await?;
+    wait_until_releases_hold_words(&mut editors, &words).await?;
 
     // pycrdt itself has no awareness.
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
@@ -56,7 +56,7 @@ async fn edit_together(scene: &Fixture) -> Result<()> {
         words.push(format!("{} without a line;", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    for (release, state) in all_hold(&mut editors, &words).await? {
+    for (release, state) in wait_until_releases_hold_words(&mut editors, &words).await? {
         let expected = if release.protocol == Pycrdt { 1 } else { 2 };
         ensure!(state.look.connects == expected, "{}: {} connections", release.package, state.look.connects);
     }
@@ -66,7 +66,10 @@ async fn edit_together(scene: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn all_hold(editors: &mut [(Release, Editor)], words: &[String]) -> Result<Vec<(Release, State)>> {
+async fn wait_until_releases_hold_words(
+    editors: &mut [(Release, Editor)],
+    words: &[String],
+) -> Result<Vec<(Release, State)>> {
     let holding = editors.iter_mut().map(|(release, editor)| async move {
         let state = editor.until("all words", |state| state.is_settled() && holds_exactly(&state.text, words)).await?;
         anyhow::Ok((*release, state))
@@ -76,15 +79,16 @@ async fn all_hold(editors: &mut [(Release, Editor)], words: &[String]) -> Result
 
 async fn all_see_each_other(editors: &mut [(Release, Editor)]) -> Result<()> {
     let seeing = editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt).map(|(_, editor)| async move {
-        let sees_all =
-            |state: &State| Release::ALL.iter().all(|release| is_seen(state, release.package, PORTRAIT_BYTES));
+        let sees_all = |state: &State| {
+            Release::ALL.iter().all(|release| sees_user_with_portrait(state, release.package, PORTRAIT_BYTES))
+        };
         editor.until("everybody with a portrait", sees_all).await
     });
     try_join_all(seeing).await.map(drop)
 }
 
 /// Returns true if the editor sees a user with this name and a portrait of `portrait` bytes.
-fn is_seen(state: &State, name: &str, portrait: usize) -> bool {
+fn sees_user_with_portrait(state: &State, name: &str, portrait: usize) -> bool {
     state.awareness.values().any(|shown| {
         let seen = shown["user"]["portrait"].as_str().map_or(0, str::len);
         shown["user"]["name"] == name && seen == portrait
@@ -92,7 +96,7 @@ fn is_seen(state: &State, name: &str, portrait: usize) -> bool {
 }
 
 /// Each release stays connected to an idle document, and its edit after the idle time is stored.
-async fn stay_in_quiet_rooms(scene: &Fixture) -> Result<()> {
+async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
     let staying = scene.releases().into_iter().enumerate().map(|(number, release)| async move {
         let document = format!("notes/quiet-{number}");
         // Only Hocuspocus has a token callback. The pycrdt program takes no options, and y-websocket puts its token in
@@ -117,7 +121,7 @@ async fn stay_in_quiet_rooms(scene: &Fixture) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_provider_release_edits_reconnects_and_survives_idling() {
     play("every_provider_release_edits_reconnects_and_survives_idling", async |scene| {
-        try_join(edit_together(scene), stay_in_quiet_rooms(scene)).await.map(drop)
+        try_join(edit_together(scene), check_idle_editors_stay_connected(scene)).await.map(drop)
     })
     .await;
 }
@@ -177,9 +181,9 @@ async fn an_oversized_picture_is_removed_from_the_awareness_state() {
             let mut ada = scene.editor(protocol, &document).await?;
             let mut bob = scene.editor(protocol, &document).await?;
             ada.show(json!({"user": {"name": "ada", "portrait": "x".repeat(POSTER_BYTES)}})).await?;
-            bob.until("ada without her picture", |state| is_seen(state, "ada", 0)).await?;
+            bob.until("ada without her picture", |state| sees_user_with_portrait(state, "ada", 0)).await?;
             // Check that the oversized picture is also removed from the awareness state that Ada herself sees.
-            ada.until("that it is too large", |state| is_seen(state, "ada", 0)).await?;
+            ada.until("that it is too large", |state| sees_user_with_portrait(state, "ada", 0)).await?;
             ensure!(protocol == Hocuspocus || ada.told("denied"), "y-websocket was not told the reason");
         }
         Ok(())

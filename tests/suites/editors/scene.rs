@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::{OpenRooms, Rights, Role, SyncPath, SyncRights, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, GrantedPath, PathRights, Rights, Role, TokenKey, TokenSpec};
 use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, ListDocumentsRequest, OpenDocumentRequest, PushUpdateRequest};
@@ -14,7 +14,7 @@ use conclave_tests::cluster::Cluster;
 use conclave_tests::node::{Editor, EditorOptions, Kit, Protocol, Release, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_types::{Timestamp, YjsClient};
-use conclave_workload::news::{Assembly, News, ROOT, described_text, news};
+use conclave_workload::news::{Assembly, News, ROOT, news, root_text_from_json};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -89,7 +89,7 @@ impl Fixture {
     /// Reads the document's text over gRPC. The read is linearizable, so it includes all acknowledged edits.
     pub async fn text(&self, document: &str) -> Result<String> {
         let request = DescribeDocumentRequest { name: name_of(document), ..Default::default() };
-        described_text(&self.client.describe_document(request).await?.json)
+        root_text_from_json(&self.client.describe_document(request).await?.json)
     }
 
     pub async fn has_document(&self, document: &str) -> Result<bool> {
@@ -129,8 +129,13 @@ pub fn name_of(document: &str) -> String {
 }
 
 pub fn minted(key: &TokenKey, rights: Rights, at: Timestamp) -> Result<String> {
-    let spec =
-        TokenSpec { participant: "writer".parse()?, role: Role::User, rooms: OpenRooms::All, rights, lifetime: HOUR };
+    let spec = TokenSpec {
+        participant: "writer".parse()?,
+        role: Role::User,
+        rooms: AccessibleRooms::All,
+        rights,
+        lifetime: HOUR,
+    };
     Ok(conclave_auth::mint(key, &spec, at))
 }
 
@@ -139,9 +144,9 @@ pub fn now() -> Result<Timestamp> {
 }
 
 /// Returns permissions for a single path pattern, read-only or editable.
-pub fn one_path(pattern: &str, read_only: bool) -> Rights {
-    let paths = vec![SyncPath { pattern: pattern.into(), read_only }];
-    Rights { sync: SyncRights::Paths(paths), ..Default::default() }
+pub fn rights_for_one_path(pattern: &str, read_only: bool) -> Rights {
+    let paths = vec![GrantedPath { pattern: pattern.into(), read_only }];
+    Rights { sync: PathRights::Paths(paths), ..Default::default() }
 }
 
 /// Returns the words of one writer. Each word is inserted in one edit, so that words never interleave.

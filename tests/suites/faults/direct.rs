@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
-use conclave_auth::{CLAIMS_HEADER, Claims, OpenRooms, Rights, Role, sign_claims};
+use conclave_auth::{AccessibleRooms, CLAIMS_HEADER, Claims, Rights, Role, sign_claims};
 use conclave_proto::v1::{GetRoomRequest, GetRoomResponse};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::raw::RawClient;
@@ -29,7 +29,7 @@ impl Direct {
             project: key.project.clone(),
             participant: "reader".parse()?,
             role: Role::User,
-            rooms: OpenRooms::All,
+            rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(now()?.0 + LIFETIME_MS),
         };
@@ -40,7 +40,7 @@ impl Direct {
     /// Reads the room's revision from this host.
     pub async fn revision(&self, room: &str) -> Result<u64, Status> {
         let now = now().map_err(|error| Status::internal(error.to_string()))?;
-        let caller = self.raw.with_binary(CLAIMS_HEADER, &sign_claims(&self.secret, &self.claims, now));
+        let caller = self.raw.with_binary_header(CLAIMS_HEADER, &sign_claims(&self.secret, &self.claims, now));
         let request = GetRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
         let answer = caller.call("RoomService/GetRoom", vec![request.encode_to_vec().into()]).await?;
         let answer = GetRoomResponse::decode(answer).map_err(|error| Status::internal(error.to_string()))?;

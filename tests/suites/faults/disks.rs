@@ -47,7 +47,10 @@ fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
             scene.site.fail_disk(host)?;
         }
         ensure!(scene.ledger.flow(WATCHED_FOR).await.is_err(), "writes were acknowledged without a sync on a majority");
-        ensure!(scene.ledger.acknowledged_since_flow() == 0, "a write was acknowledged without a sync on a majority");
+        ensure!(
+            scene.ledger.acknowledged_since_last_write_check() == 0,
+            "a write was acknowledged without a sync on a majority"
+        );
         for host in both {
             scene.ends(host, ENDS_WITHIN).await?;
         }
@@ -63,11 +66,11 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
         let (_, leader) = scene.victim().await?;
         let before = store(scene.site.data(leader))?;
         scene.site.fill_disk(leader)?;
-        used_up(scene, leader, &client).await?;
+        write_until_host_exits(scene, leader, &client).await?;
         scene.check_writes_succeed().await?;
         // Wait for a second exit: the host restarts on the full disk, and must not mistake that for a damaged store.
         // The exit may take a while, because the host may free some space by deleting files at startup.
-        used_up(scene, leader, &client).await?;
+        write_until_host_exits(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk(leader) }).await?;
         scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
         ensure!(store(scene.site.data(leader))? == before, "a full disk condemned a whole store");
@@ -76,7 +79,7 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
 }
 
 /// Writes until a host with a nearly full disk runs out of space and exits.
-async fn used_up(scene: &mut Fixture, host: usize, client: &Client) -> Result<()> {
+async fn write_until_host_exits(scene: &mut Fixture, host: usize, client: &Client) -> Result<()> {
     tokio::select! {
         ended = scene.ends(host, USED_UP_WITHIN) => { ended?; }
         () = stuff(client) => {}

@@ -16,7 +16,7 @@ use conclave_tests::alone::with_cluster;
 use conclave_tests::browser::{Browser, Kit, PageState, Window, WindowOptions};
 use conclave_tests::cluster::{Cluster, binary};
 use conclave_tests::node::report_skipped;
-use conclave_workload::news::described_text;
+use conclave_workload::news::root_text_from_json;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::Mutex;
@@ -114,8 +114,8 @@ async fn edits_in_one_browser_window_appear_in_the_other() -> Result<()> {
         let mut pair = Pair::open(&kit, &dev.link).await?;
         write_to_each_other(&mut pair).await?;
         save_screenshot(&mut pair.browser).await?;
-        stay_and_leave(&mut pair).await?;
-        keep_a_given_name(&mut pair.browser, &dev.link).await?;
+        check_delete_reload_and_close(&mut pair).await?;
+        check_generated_name_survives_reloads(&mut pair.browser, &dev.link).await?;
         pair.check_requests_and_console(dev.host()).await
     };
     timeout(TEST_WITHIN, test).await.context("the test took too long")?
@@ -146,7 +146,7 @@ async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
 }
 
 /// Checks that a deletion becomes durable, a reloaded window rejoins, and closing a window leaves the room.
-async fn stay_and_leave(pair: &mut Pair) -> Result<()> {
+async fn check_delete_reload_and_close(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let before = pair.browser.read(ada).await?.revision;
     pair.browser.write(ada, "!?").await?;
@@ -164,7 +164,7 @@ async fn stay_and_leave(pair: &mut Pair) -> Result<()> {
 }
 
 /// Checks that a user who chose no name keeps the generated name across reloads.
-async fn keep_a_given_name(browser: &mut Browser, link: &str) -> Result<()> {
+async fn check_generated_name_survives_reloads(browser: &mut Browser, link: &str) -> Result<()> {
     let window = browser.open(link, LIGHT).await?;
     let given = browser.until(window, "a name", |seen| seen.state == "live" && !seen.name.is_empty()).await?.name;
     for _ in 0..3 {
@@ -207,7 +207,7 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     let request =
         DescribeDocumentRequest { name: format!("rooms/{ROOM}/documents/notes"), ..DescribeDocumentRequest::default() };
     let described = client.describe_document(request).await?;
-    ensure!(described_text(&described.json)? == text, "a program reads {}", described.json);
+    ensure!(root_text_from_json(&described.json)? == text, "a program reads {}", described.json);
     ensure!(described.revision >= kept.revision, "{} is shown as durable of {}", kept.revision, described.revision);
     // Check that both users are still listed. The old leader held this list only in memory, so the gateway must have
     // sent it again to the new leader.

@@ -13,7 +13,7 @@ use conclave_client::{Client, ClientError};
 use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
 use conclave_tests::cluster::NodeConfig;
 use conclave_tests::evidence::Evidence;
-use conclave_tests::faults::on_site;
+use conclave_tests::faults::run_test_on_site;
 use conclave_tests::node::report_skipped;
 use conclave_tests::site::{Layout, Site};
 use conclave_types::FeatureLevel;
@@ -40,39 +40,44 @@ const REPLIES: u64 = 300;
 
 #[test]
 fn a_cluster_is_upgraded_host_by_host_under_load() {
-    on_released("a_cluster_is_upgraded_host_by_host_under_load", upgrade);
+    run_on_released_version("a_cluster_is_upgraded_host_by_host_under_load", upgrade);
 }
 
 #[test]
 fn a_document_too_deep_for_the_old_release_opens_after_upgrade() {
-    on_released("a_document_too_deep_for_the_old_release_opens_after_upgrade", read_deep_thread);
+    run_on_released_version(
+        "a_document_too_deep_for_the_old_release_opens_after_upgrade",
+        check_deep_document_opens_after_upgrade,
+    );
 }
 
 #[test]
 fn one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones() {
-    on_mixture("one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones", 1, mixed::serve);
+    run_on_mixed_versions("one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones", 1, mixed::serve);
 }
 
 #[test]
 fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
-    on_mixture("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
+    run_on_mixed_versions("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
 }
 
 /// Runs a test on hosts of the released version.
-fn on_released(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
-    on_mixture(name, HOSTS, async |site, _, _| test(site).await);
+fn run_on_released_version(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
+    run_on_mixed_versions(name, HOSTS, async |site, _, _| test(site).await);
 }
 
 /// Runs a test on a cluster whose first `old` hosts have the released version. The test also gets that binary and `old`.
-fn on_mixture(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
+fn run_on_mixed_versions(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
     let Some(released) = std::env::var_os(RELEASED).map(PathBuf::from) else {
         return report_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
     };
     let layout = Layout::plain(HOSTS, SHARDS);
     let site = || {
-        Site::start_on(layout, |host, place| Ok(NodeConfig { binary: (host < old).then(|| released.clone()), ..place }))
+        Site::start_with_host_configs(layout, |host, place| {
+            Ok(NodeConfig { binary: (host < old).then(|| released.clone()), ..place })
+        })
     };
-    on_site(name, layout, site, async |site| test(site, &released, old).await);
+    run_test_on_site(name, layout, site, async |site| test(site, &released, old).await);
 }
 
 async fn upgrade(site: &mut Site) -> Result<()> {
@@ -102,7 +107,7 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
-async fn read_deep_thread(site: &mut Site) -> Result<()> {
+async fn check_deep_document_opens_after_upgrade(site: &mut Site) -> Result<()> {
     let client = site.cluster().client_with_room("writer", "forum").await?;
     for clock in 0..REPLIES {
         push(&client, reply(clock)).await?;

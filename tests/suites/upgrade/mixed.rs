@@ -19,7 +19,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
     let cluster = site.cluster();
     let token = cluster.token("writer").await?;
-    let old_gateway = cluster.another_gateway_of(released)?;
+    let old_gateway = cluster.another_gateway_with_binary(released)?;
     let new_client = connect(&cluster.address(), &token).await?;
     let old_client = connect(&old_gateway.address, &token).await?;
     let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();

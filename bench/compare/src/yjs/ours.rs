@@ -53,7 +53,7 @@ impl Ours {
         Ok(Ours { bench, token })
     }
 
-    fn address_in(&self, room: &str, document: &str) -> Address {
+    fn document_address_in_room(&self, room: &str, document: &str) -> Address {
         let gateway = self.bench.cluster.address().replacen("http", "ws", 1);
         Address {
             base: format!("{gateway}/yjs/{room}"),
@@ -90,17 +90,17 @@ impl Ours {
 
     /// Measures the memory cost of open documents: writes them, restarts all hosts, then opens each with one client.
     pub async fn memory(&mut self) -> Result<Memory> {
-        self.write_idle().await?;
+        self.write_idle_documents().await?;
         for host in 0..HOSTS {
             self.bench.cluster.stop_host(host).await?;
             self.bench.cluster.start_host(host)?;
             self.bench.all_caught_up().await?;
         }
-        Client::open(&self.address_in(IDLE_ROOM, "first")).await?.leave().await;
+        Client::open(&self.document_address_in_room(IDLE_ROOM, "first")).await?.leave().await;
         sleep(SETTLE).await;
         let processes = self.bench.processes(Some(self.bench.cluster.leader_of(IDLE_ROOM).await?))?;
         let before = resident(&processes)?;
-        let clients = self.open_idle().await?;
+        let clients = self.open_idle_documents().await?;
         sleep(SETTLE).await;
         let added: Vec<_> = resident(&processes)?
             .into_iter()
@@ -113,7 +113,7 @@ impl Ours {
         Ok(Memory { host, added })
     }
 
-    async fn write_idle(&self) -> Result<()> {
+    async fn write_idle_documents(&self) -> Result<()> {
         let session = self.bench.sessions(IDLE_ROOM, 1).await?.pop().context("a session")?;
         let mut flying = FuturesOrdered::new();
         for index in 0..IDLE_DOCUMENTS {
@@ -131,11 +131,11 @@ impl Ours {
         Ok(())
     }
 
-    async fn open_idle(&self) -> Result<Vec<Client>> {
+    async fn open_idle_documents(&self) -> Result<Vec<Client>> {
         let mut opening = FuturesUnordered::new();
         let mut clients = Vec::with_capacity(IDLE_DOCUMENTS);
         for index in 0..IDLE_DOCUMENTS {
-            let address = self.address_in(IDLE_ROOM, &index.to_string());
+            let address = self.document_address_in_room(IDLE_ROOM, &index.to_string());
             opening.push(async move { Client::open(&address).await });
             if opening.len() == AT_ONCE {
                 clients.extend(opening.next().await.transpose()?);
@@ -152,7 +152,7 @@ impl Ours {
 
 impl Site for Ours {
     fn address(&self, document: &str) -> Address {
-        self.address_in(ROOM, document)
+        self.document_address_in_room(ROOM, document)
     }
 
     async fn processes(&self) -> Result<Processes> {

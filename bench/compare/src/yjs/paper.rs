@@ -64,7 +64,7 @@ pub async fn replay(site: &impl Site, document: &str, paper: &Paper) -> Result<(
     let (seen, sight) = watch::channel(0);
     let probe = Probe::begin(&[], site.processes().await?, 0, &tally).await?;
     let reading = tokio::spawn(follow(reader, paper.end, seen));
-    let typing = tokio::spawn(type_in(writer, paper.clone(), sight.clone()));
+    let typing = tokio::spawn(send_trace_updates(writer, paper.clone(), sight.clone()));
     let read = timeout(LONGEST_REPLAY, reading).await;
     let units = *sight.borrow();
     tally.count(paper.seen(units) as u64);
@@ -89,7 +89,7 @@ async fn follow(mut reader: Client, end: Held, seen: watch::Sender<u64>) -> Resu
     Ok(reader)
 }
 
-async fn type_in(mut writer: Writer, paper: Paper, mut sight: watch::Receiver<u64>) -> Result<()> {
+async fn send_trace_updates(mut writer: Writer, paper: Paper, mut sight: watch::Receiver<u64>) -> Result<()> {
     let mut sent = 0;
     while sent < paper.updates.len() {
         let seen = paper.seen(*sight.borrow_and_update());
@@ -114,16 +114,16 @@ async fn type_in(mut writer: Writer, paper: Paper, mut sight: watch::Receiver<u6
 pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usize) -> Result<Round> {
     let processes = site.processes().await?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
-    let open = |_| tokio::spawn(open_on(site.address(document), paper.end, tally.clone()));
+    let open = |_| tokio::spawn(open_until_round_ends(site.address(document), paper.end, tally.clone()));
     let tasks: Vec<_> = (0..clients).map(open).collect();
-    let used = Probe::over_round(&[], processes, 0, &tally).await?;
+    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
     for task in tasks {
         tally.add(&timeout(SILENCE_TIMEOUT, task).await.context("a client does not end")???);
     }
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-async fn open_on(address: Address, end: Held, mut tally: Tally) -> Result<Tally> {
+async fn open_until_round_ends(address: Address, end: Held, mut tally: Tally) -> Result<Tally> {
     while Instant::now() < tally.span.until {
         open_once(&address, end, &mut tally).await?;
     }

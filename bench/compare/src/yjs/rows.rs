@@ -8,7 +8,7 @@ use conclave_bench::summary::shown;
 use super::Turn;
 use super::ours::Memory;
 use super::sites::Kit;
-use super::work::{Figure, MEMORY, MEMORY_GOAL, System, Work, memory_config};
+use super::work::{Figure, MEMORY, MEMORY_GOAL, System, Work, memory_workload_label};
 use crate::comparison::Turns;
 
 /// Returns the ratios and Conclave's absolute targets first, then all measurements of every system.
@@ -81,7 +81,7 @@ fn memory(measured: Vec<&Memory>) -> Option<Row> {
         each.join(", ")
     };
     let each: Vec<_> = measured.iter().map(by_process).collect();
-    Some(Row::new(MEMORY, &memory_config(), value, "MiB").detail(each.join(" | ")).target(MEMORY_GOAL))
+    Some(Row::new(MEMORY, &memory_workload_label(), value, "MiB").detail(each.join(" | ")).target(MEMORY_GOAL))
 }
 
 /// Builds the throughput and per-operation cost rows of one system for one workload, from the median round.

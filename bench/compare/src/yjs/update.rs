@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
     }
 
     fn length_of_struct(&mut self) -> Result<u64> {
-        let info = self.number_of_a_byte()?;
+        let info = self.read_single_byte()?;
         if matches!(info & KIND, GARBAGE | SKIPPED) {
             return self.number();
         }
@@ -152,7 +152,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn number_of_a_byte(&mut self) -> Result<u64> {
+    fn read_single_byte(&mut self) -> Result<u64> {
         let (byte, rest) = self.0.split_first().context("a message ends early")?;
         self.0 = rest;
         Ok(u64::from(*byte))

@@ -208,6 +208,6 @@ impl Work {
 pub const MEMORY: &str = "open idle documents, memory of a host";
 pub const MEMORY_GOAL: Target = Target::AtMost(150.0);
 
-pub fn memory_config() -> String {
+pub fn memory_workload_label() -> String {
     format!("documents={},{}KiB", ours::IDLE_DOCUMENTS, ours::IDLE_BYTES >> 10)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::*;
-use crate::claims::{MessagingRights, QueueRights, Queues, RoomRights, SyncPath, SyncRights};
+use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, RoomRights};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -31,13 +31,13 @@ fn spec() -> TokenSpec {
     TokenSpec {
         participant: "ada".parse().expect("a participant"),
         role: Role::User,
-        rooms: OpenRooms::One("lab".parse().expect("a room")),
+        rooms: AccessibleRooms::One("lab".parse().expect("a room")),
         rights: Rights {
             admin: false,
             rooms: RoomRights { read: true, write: true, list: false },
             queues: QueueRights { send: Queues::All, receive: Queues::None, list: true },
             messaging: MessagingRights { broadcast: false, list: true, send: true, read: false },
-            sync: SyncRights::Paths(vec![SyncPath { pattern: "notes/*".into(), read_only: true }]),
+            sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
         },
         lifetime: HOUR,
     }
@@ -52,12 +52,12 @@ fn hs256(claims: &Value) -> String {
     sign(&Header::new(Algorithm::HS256), claims, &[1; 32])
 }
 
-fn plain_claims() -> Value {
+fn claims_without_grants() -> Value {
     json!({"name": "ada", "sub": "acme", "kid": "first", "exp": NOW.0 / 1_000 + 60, "grants": []})
 }
 
 fn changed(key: &str, value: Value) -> Value {
-    let mut claims = plain_claims();
+    let mut claims = claims_without_grants();
     claims[key] = value;
     claims
 }
@@ -66,10 +66,10 @@ fn changed(key: &str, value: Value) -> Value {
 fn minted_token_has_the_requested_claims() {
     for spec in [
         spec(),
-        TokenSpec { rooms: OpenRooms::All, rights: Rights::admin(), ..spec() },
+        TokenSpec { rooms: AccessibleRooms::All, rights: Rights::admin(), ..spec() },
         TokenSpec { rights: Rights::default(), ..spec() },
         TokenSpec { role: Role::Agent, ..spec() },
-        TokenSpec { role: Role::Tool, rights: Rights { sync: SyncRights::All, ..Rights::default() }, ..spec() },
+        TokenSpec { role: Role::Tool, rights: Rights { sync: PathRights::All, ..Rights::default() }, ..spec() },
     ] {
         let claims = verify(&mint(&key("first", "acme", 1), &spec, NOW), &keys(), NOW).expect("a valid token");
         assert_eq!((claims.participant, claims.role), (spec.participant, spec.role));
@@ -101,8 +101,8 @@ fn token_created_by_another_library_is_accepted() {
 
 #[test]
 fn token_without_grants_has_no_rights() {
-    let claims = verify(&hs256(&plain_claims()), &keys(), NOW).expect("a valid token");
-    assert_eq!((claims.rooms, claims.rights, claims.role), (OpenRooms::All, Rights::default(), Role::User));
+    let claims = verify(&hs256(&claims_without_grants()), &keys(), NOW).expect("a valid token");
+    assert_eq!((claims.rooms, claims.rights, claims.role), (AccessibleRooms::All, Rights::default(), Role::User));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn token_expires_at_its_exp_claim() {
 
 #[test]
 fn exp_claim_is_required_and_nbf_claim_is_enforced() {
-    let mut endless = plain_claims();
+    let mut endless = claims_without_grants();
     endless.as_object_mut().expect("an object").remove("exp");
     assert_eq!(verify(&hs256(&endless), &keys(), NOW), Err(TokenError::Invalid));
     assert_eq!(verify(&hs256(&changed("exp", json!("soon"))), &keys(), NOW), Err(TokenError::Invalid));
@@ -148,9 +148,9 @@ fn token_with_any_version_claim_is_accepted() {
 }
 
 /// A key lookup that returns the usual test keys and expects the audience "conclave".
-struct NamedCluster;
+struct KeysWithAudience;
 
-impl KeyLookup for NamedCluster {
+impl KeyLookup for KeysWithAudience {
     fn key(&self, kid: &str) -> Option<TokenKey> {
         keys().key(kid)
     }
@@ -162,14 +162,14 @@ impl KeyLookup for NamedCluster {
 
 #[test]
 fn wrong_audience_is_rejected_if_an_audience_is_configured() {
-    let verified = |audience: Value| verify(&hs256(&changed("aud", audience)), &NamedCluster, NOW);
+    let verified = |audience: Value| verify(&hs256(&changed("aud", audience)), &KeysWithAudience, NOW);
     for ours in [json!("conclave"), json!(["other", "conclave"])] {
         assert!(verified(ours).is_ok());
     }
     for foreign in [json!("other"), json!(["other"])] {
         assert_eq!(verified(foreign), Err(TokenError::Invalid));
     }
-    assert!(verify(&hs256(&plain_claims()), &NamedCluster, NOW).is_ok(), "a token without an audience");
+    assert!(verify(&hs256(&claims_without_grants()), &KeysWithAudience, NOW).is_ok(), "a token without an audience");
     assert!(verify(&hs256(&changed("aud", json!("other"))), &keys(), NOW).is_ok(), "a cluster without a name");
 }
 
@@ -180,7 +180,7 @@ fn empty_token_is_reported_as_missing() {
 
 #[test]
 fn another_algorithm_is_refused() {
-    let claims = plain_claims();
+    let claims = claims_without_grants();
     for algorithm in [Algorithm::HS384, Algorithm::HS512] {
         let token = sign(&Header::new(algorithm), &claims, &[1; 32]);
         assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid), "{algorithm:?}");
@@ -204,7 +204,7 @@ fn parts(token: &str) -> [String; 3] {
 #[test]
 fn token_signed_with_another_projects_key_is_rejected() {
     let other = Header { kid: Some("other".into()), ..Header::new(Algorithm::HS256) };
-    let mut claims = plain_claims();
+    let mut claims = claims_without_grants();
     claims.as_object_mut().expect("an object").remove("kid");
     assert_eq!(verify(&sign(&other, &claims, &[2; 32]), &keys(), NOW), Err(TokenError::Invalid));
     // A token whose header and claims name different keys is rejected, even though it is correctly signed with the
@@ -214,13 +214,16 @@ fn token_signed_with_another_projects_key_is_rejected() {
     assert_eq!(verify(&token, &keys(), NOW), Err(TokenError::Invalid));
     let unknown = changed("kid", json!("nobody"));
     assert_eq!(verify(&hs256(&unknown), &keys(), NOW), Err(TokenError::Invalid));
-    assert_eq!(verify(&sign(&Header::default(), &plain_claims(), &[9; 32]), &keys(), NOW), Err(TokenError::Invalid));
+    assert_eq!(
+        verify(&sign(&Header::default(), &claims_without_grants(), &[9; 32]), &keys(), NOW),
+        Err(TokenError::Invalid)
+    );
 }
 
 #[test]
 fn token_with_a_crit_header_is_rejected() {
     let header = Header { crit: Some(vec!["exp".into()]), ..Header::new(Algorithm::HS256) };
-    assert_eq!(verify(&sign(&header, &plain_claims(), &[1; 32]), &keys(), NOW), Err(TokenError::Invalid));
+    assert_eq!(verify(&sign(&header, &claims_without_grants(), &[1; 32]), &keys(), NOW), Err(TokenError::Invalid));
 }
 
 #[test]

@@ -16,7 +16,7 @@ const DEFAULT_DATA: &str = "conclave-data";
 pub struct DevConfig {
     /// Number of hosts: 1 or 3.
     pub hosts: u16,
-    pub data: DevData,
+    pub data: DevDataLocation,
     /// Number of shards of a new cluster.
     pub shards: u16,
     /// Listen address of the gateway; always loopback.
@@ -28,7 +28,7 @@ pub struct DevConfig {
 
 /// Location of a development cluster's data.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DevData {
+pub enum DevDataLocation {
     Folder(PathBuf),
     /// A temporary folder that is removed on exit.
     Ephemeral,
@@ -37,9 +37,9 @@ pub enum DevData {
 /// Validates the flags of `conclave dev`.
 pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     let data = match (&flags.data, flags.ephemeral) {
-        (None, true) => DevData::Ephemeral,
-        (Some(folder), false) => DevData::Folder(folder.clone()),
-        (None, false) => DevData::Folder(PathBuf::from(DEFAULT_DATA)),
+        (None, true) => DevDataLocation::Ephemeral,
+        (Some(folder), false) => DevDataLocation::Folder(folder.clone()),
+        (None, false) => DevDataLocation::Folder(PathBuf::from(DEFAULT_DATA)),
         (Some(_), true) => {
             return Err(ConfigError::Conflict {
                 problem: "--data and --ephemeral are both given".to_owned(),

@@ -87,8 +87,8 @@ impl Layers {
                 let Some(spec) = options::find(section, key.get_ref()) else {
                     return Err(unknown_key(section, key.get_ref(), place));
                 };
-                let text = text_of(spec, value.get_ref())
-                    .ok_or_else(|| invalid(spec, &text[value.span()], place.clone(), kind_in_words(spec.kind)))?;
+                let text = toml_value_as_text(spec, value.get_ref())
+                    .ok_or_else(|| invalid(spec, &text[value.span()], place.clone(), describe_toml_type(spec.kind)))?;
                 self.set(spec, text, place);
             }
         }
@@ -140,7 +140,7 @@ fn invalid(spec: &Spec, text: &str, place: Source, rule: Rule) -> ConfigError {
 }
 
 /// Returns the value as text, or `None` if its TOML type does not match the option.
-fn text_of(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
+fn toml_value_as_text(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
     match (spec.kind, value) {
         (Kind::Text, DeValue::String(text)) => Some(text.to_string()),
         (Kind::Boolean, DeValue::Boolean(boolean)) => Some(boolean.to_string()),
@@ -155,7 +155,7 @@ fn text_of(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
     }
 }
 
-fn kind_in_words(kind: Kind) -> Rule {
+fn describe_toml_type(kind: Kind) -> Rule {
     let words = match kind {
         Kind::Text => "a text in quotes",
         Kind::Integer => "a whole number without quotes",

@@ -38,7 +38,7 @@ pub fn address(text: &str) -> Result<Address, Rule> {
 }
 
 /// Parses an address that other nodes connect to. Rejects port 0 and wildcard IP addresses.
-pub fn fixed_address(text: &str) -> Result<Address, Rule> {
+pub fn connectable_address(text: &str) -> Result<Address, Rule> {
     let address = address(text)?;
     if address.port() == 0 || address.is_unspecified() {
         return Err("an address that others can connect to, so neither port 0 nor 0.0.0.0".to_owned());
@@ -53,7 +53,8 @@ pub fn addresses(text: &str) -> Result<Vec<Address>, Rule> {
     }
     let mut addresses: Vec<Address> = Vec::with_capacity(parts.len());
     for part in parts {
-        let address = fixed_address(part).map_err(|rule| format!("a list of addresses, and {part} must be {rule}"))?;
+        let address =
+            connectable_address(part).map_err(|rule| format!("a list of addresses, and {part} must be {rule}"))?;
         if addresses.contains(&address) {
             return Err(format!("a list of different addresses, and {part} stands there twice"));
         }
@@ -91,11 +92,11 @@ pub fn version_interval(text: &str) -> Result<Option<Duration>, Rule> {
     }
 }
 
-pub fn compact_after(text: &str) -> Result<u64, Rule> {
+pub fn compaction_threshold(text: &str) -> Result<u64, Rule> {
     entries(text, COMPACT_RANGE_ENTRIES)
 }
 
-pub fn keep_log(text: &str) -> Result<u64, Rule> {
+pub fn kept_entry_count(text: &str) -> Result<u64, Rule> {
     entries(text, KEEP_RANGE_ENTRIES)
 }
 
@@ -190,9 +191,9 @@ mod tests {
 
     #[test]
     fn log_bounds_out_of_range_are_rejected() {
-        assert_eq!((compact_after("100"), keep_log("10")), (Ok(100), Ok(10)));
-        assert_eq!(compact_after("99"), Err("log entries from 100 to 10000000".to_owned()));
-        assert_eq!(keep_log("9"), Err("log entries from 10 to 10000000".to_owned()));
+        assert_eq!((compaction_threshold("100"), kept_entry_count("10")), (Ok(100), Ok(10)));
+        assert_eq!(compaction_threshold("99"), Err("log entries from 100 to 10000000".to_owned()));
+        assert_eq!(kept_entry_count("9"), Err("log entries from 10 to 10000000".to_owned()));
     }
 
     #[test]

@@ -236,7 +236,7 @@ fn dev_config_without_flags_uses_the_defaults() {
     let config = load_dev(&dev_flags()).unwrap();
     assert_eq!((config.hosts, config.shards), (3, 16));
     assert_eq!(config.listen, Address::loopback(7080));
-    assert_eq!(config.data, DevData::Folder(PathBuf::from("conclave-data")));
+    assert_eq!(config.data, DevDataLocation::Folder(PathBuf::from("conclave-data")));
 }
 
 #[test]

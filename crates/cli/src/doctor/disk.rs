@@ -32,7 +32,7 @@ pub fn existing(folder: &Path) -> &Path {
 }
 
 /// Returns the median duration of several dozen syncs. Uses an unnamed file, so the folder is left unchanged.
-pub fn median_sync(folder: &Path) -> io::Result<Duration> {
+pub fn measure_median_sync_time(folder: &Path) -> io::Result<Duration> {
     let mut file = tempfile::tempfile_in(folder)?;
     let mut taken = Vec::with_capacity(SYNCS);
     for _ in 0..SYNCS {
@@ -119,7 +119,7 @@ mod tests {
         let later = folder.path().join("a/b");
         assert_eq!(existing(&later), folder.path());
         assert_eq!(existing(Path::new("conclave-data-that-is-not-there")), Path::new("."));
-        median_sync(folder.path()).unwrap();
+        measure_median_sync_time(folder.path()).unwrap();
         assert!(space(folder.path()).unwrap() > 0);
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
     }

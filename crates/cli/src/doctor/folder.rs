@@ -51,7 +51,7 @@ fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
     let (path, token) = (config.data.as_path(), &config.cluster.token);
     let folder = match DataFolder::open_known(path, token) {
         Err(FolderError::Unknown { .. }) if config.bootstrap != Bootstrap::Known => {
-            return check_free(path).map(|()| None);
+            return check_folder_is_unused(path).map(|()| None);
         }
         known => known?,
     };
@@ -68,7 +68,7 @@ fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
     DataFolder::open(path, token, origin).map(Some)
 }
 
-fn check_free(path: &Path) -> Result<(), FolderError> {
+fn check_folder_is_unused(path: &Path) -> Result<(), FolderError> {
     let Ok(entries) = fs::read_dir(path) else { return Ok(()) };
     let mut names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
     match names.find(|name| !IGNORED_ENTRIES.contains(&name.as_str())) {

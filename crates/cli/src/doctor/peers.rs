@@ -54,7 +54,7 @@ pub enum Need {
     AtLeastOneHost,
 }
 
-pub async fn greet_all(addresses: &[String], token: &ClusterToken) -> Vec<Peer> {
+pub async fn probe_hosts(addresses: &[String], token: &ClusterToken) -> Vec<Peer> {
     let greeted = addresses.iter().map(|address| async move {
         let ahead_ms = greet(address, token).await;
         Peer { address: address.clone(), ahead_ms }
@@ -232,7 +232,7 @@ mod tests {
     #[tokio::test]
     async fn closed_port_is_reported_as_unreachable() {
         let token = "the token of the tests".parse().expect("a token");
-        let greeted = greet_all(&["127.0.0.1:1".to_owned()], &token).await;
+        let greeted = probe_hosts(&["127.0.0.1:1".to_owned()], &token).await;
         assert!(matches!(&greeted[0].ahead_ms, Err(ProbeError::Unreachable(_))), "{greeted:?}");
     }
 }

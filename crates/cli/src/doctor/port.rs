@@ -23,7 +23,7 @@ pub enum Port {
     Refused(String),
 }
 
-/// Tries to bind the address and reports its state. If the address is in use, awaits `is_ours` to learn whether a
+/// Tries to bind the address and reports its state. If the address is in use, awaits `is_editor_endpoint` to learn whether a
 /// Conclave node holds it.
 pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port {
     match TcpListener::bind(listen.to_string()).await {

@@ -8,12 +8,12 @@ pub struct FollowArgs {
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
     pub after_revision: u64,
     #[command(flatten)]
-    pub end: EndArgs,
+    pub end: StopConditionArgs,
 }
 
 /// Stop conditions. Without one, the stream is followed until the command is interrupted.
 #[derive(Debug, Clone, Args)]
-pub struct EndArgs {
+pub struct StopConditionArgs {
     /// Exit after this many events
     #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,

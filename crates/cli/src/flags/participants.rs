@@ -7,7 +7,7 @@ use conclave_types::RoomName;
 
 use super::client::key_value;
 use super::duration;
-use super::events::EndArgs;
+use super::events::StopConditionArgs;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum ParticipantsCommand {
@@ -17,7 +17,7 @@ pub enum ParticipantsCommand {
     Watch {
         room: RoomName,
         #[command(flatten)]
-        end: EndArgs,
+        end: StopConditionArgs,
     },
     /// Attach a participant and keep it attached until interrupted
     Attach(AttachArgs),

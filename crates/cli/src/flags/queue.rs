@@ -131,7 +131,7 @@ pub struct SendArgs {
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
     pub headers: Vec<(String, String)>,
     /// Media type of the items, at most 128 bytes [default: depends on whether an item is given as text, JSON or file]
-    #[arg(long, value_name = "TYPE", value_parser = at_most(MAX_CONTENT_TYPE_BYTES))]
+    #[arg(long, value_name = "TYPE", value_parser = text_parser_with_max_bytes(MAX_CONTENT_TYPE_BYTES))]
     pub content_type: Option<String>,
     /// Priority, from 0 (delivered last) to 9 (delivered first)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=i64::from(MAX_PRIORITY)))]
@@ -146,11 +146,11 @@ pub struct SendArgs {
     #[arg(long, value_parser = duration::within(1..=MAX_ITEM_TIME_MS))]
     pub ttl: Option<Duration>,
     /// Group name, at most 128 bytes; items of one group are delivered one at a time
-    #[arg(long, value_parser = at_most(MAX_GROUP_BYTES))]
+    #[arg(long, value_parser = text_parser_with_max_bytes(MAX_GROUP_BYTES))]
     pub group: Option<String>,
     /// Deduplication id, at most 128 bytes; an item with the same id within the queue's deduplication window is
     /// skipped; give one id per item
-    #[arg(long = "message-id", value_name = "ID", value_parser = at_most(MAX_MESSAGE_ID_BYTES))]
+    #[arg(long = "message-id", value_name = "ID", value_parser = text_parser_with_max_bytes(MAX_MESSAGE_ID_BYTES))]
     pub message_ids: Vec<String>,
     /// Fail if the queue does not exist
     #[arg(long)]
@@ -225,7 +225,7 @@ pub struct NackArgs {
     #[arg(long)]
     pub reject: bool,
     /// Human-readable reason, at most 256 bytes
-    #[arg(long, value_parser = at_most(MAX_REASON_BYTES))]
+    #[arg(long, value_parser = text_parser_with_max_bytes(MAX_REASON_BYTES))]
     pub reason: Option<String>,
 }
 
@@ -278,7 +278,7 @@ pub struct MoveArgs {
 }
 
 /// Returns a parser for non-empty text of at most `max_bytes`.
-fn at_most(max_bytes: usize) -> impl Fn(&str) -> Result<String, String> + Clone {
+fn text_parser_with_max_bytes(max_bytes: usize) -> impl Fn(&str) -> Result<String, String> + Clone {
     move |text| match text.len() {
         0 => Err("must not be empty".to_owned()),
         len if len > max_bytes => Err(format!("must be at most {max_bytes} bytes, and is {len}")),

@@ -85,7 +85,7 @@ pub enum SyncCommand {
         #[command(flatten)]
         target: DocumentArgs,
         #[command(flatten)]
-        to: RestoreTo,
+        to: RestoreTargetArgs,
     },
     /// Delete a version of a document
     DeleteVersion {
@@ -114,7 +114,7 @@ pub enum SyncCommand {
 
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
-pub struct RestoreTo {
+pub struct RestoreTargetArgs {
     /// The version, as `versions` lists it
     pub version: Option<u64>,
     /// Restore the state at this time, such as 2026-03-01T09:30:00Z

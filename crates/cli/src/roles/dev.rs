@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::{OpenRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
 use conclave_cluster::{ClusterToken, DataFolder, Origin};
 use conclave_gateway::GatewayOptions;
 use conclave_host::Host;
@@ -24,8 +24,8 @@ use tracing::{info, warn};
 
 use super::host::RunningHost;
 use super::{bind, gateway, host, shutdown_signal, start_telemetry, store};
-use crate::config::{ClusterConfig, DevConfig, DevData, LogBounds, RaftTimings};
-use crate::verbs::operator::mint_for;
+use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings};
+use crate::verbs::operator::create_signed_token;
 use crate::verbs::print;
 
 const PLAN: &str = "dev.json";
@@ -46,7 +46,7 @@ struct Plan {
 /// Runs a development cluster until SIGTERM or SIGINT.
 pub async fn run(config: DevConfig) -> Result<()> {
     ensure!(
-        store::KEEPS_DATA || config.data == DevData::Ephemeral,
+        store::KEEPS_DATA || config.data == DevDataLocation::Ephemeral,
         "this build has no RocksDB and keeps everything in memory: add --ephemeral, or build conclave with its default \
          features"
     );
@@ -58,7 +58,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let token: ClusterToken = plan.cluster_token.parse()?;
     let edge = bind(&config.listen).await?;
     let address = edge.local_addr()?;
-    let edges = with_other_loopback(edge, address).await;
+    let edges = listen_on_both_loopback_addresses(edge, address).await;
 
     let cluster = ClusterConfig {
         token: token.clone(),
@@ -102,7 +102,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
 
 /// Adds a listener on the same port of the other loopback address, if the machine has one, because `localhost` resolves
 /// to `::1` for some clients and to 127.0.0.1 for others.
-async fn with_other_loopback(listener: TcpListener, address: SocketAddr) -> Vec<TcpListener> {
+async fn listen_on_both_loopback_addresses(listener: TcpListener, address: SocketAddr) -> Vec<TcpListener> {
     let (v4, v6) = (IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST));
     let other = match address.ip() {
         ip if ip == v4 => v6,
@@ -119,13 +119,13 @@ async fn with_other_loopback(listener: TcpListener, address: SocketAddr) -> Vec<
 }
 
 /// Returns the data folder and, if it is ephemeral, a guard that removes it when dropped.
-fn folder(data: &DevData) -> Result<(PathBuf, Option<tempfile::TempDir>)> {
+fn folder(data: &DevDataLocation) -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     match data {
-        DevData::Folder(folder) => {
+        DevDataLocation::Folder(folder) => {
             fs::create_dir_all(folder).with_context(|| format!("data folder {}", folder.display()))?;
             Ok((folder.clone(), None))
         }
-        DevData::Ephemeral => {
+        DevDataLocation::Ephemeral => {
             let folder = tempfile::Builder::new().prefix("conclave-dev-").tempdir()?;
             Ok((folder.path().to_owned(), Some(folder)))
         }
@@ -178,11 +178,11 @@ async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
     let spec = TokenSpec {
         participant,
         role: Role::default(),
-        rooms: OpenRooms::All,
+        rooms: AccessibleRooms::All,
         rights: Rights::admin(),
         lifetime: TOKEN_LIFETIME,
     };
-    mint_for(&table, &config.project, &spec)
+    create_signed_token(&table, &config.project, &spec)
 }
 
 /// Builds the getting-started text. Its `export` line also sets the host addresses and the cluster token. Operator
@@ -213,18 +213,18 @@ Ctrl-C ends the cluster; {end}
         hosts = config.hosts,
         data = if store::KEEPS_DATA { folder.display().to_string() } else { "memory".to_owned() },
         project = config.project,
-        path = path_to_self(),
+        path = path_assignment_for_own_binary(),
         internal = plan.hosts.join(","),
         secret = plan.cluster_token,
         end = match config.data {
-            DevData::Folder(_) => "the data stays.",
-            DevData::Ephemeral => "nothing survives that: rooms, documents and queues are gone then.",
+            DevDataLocation::Folder(_) => "the data stays.",
+            DevDataLocation::Ephemeral => "nothing survives that: rooms, documents and queues are gone then.",
         },
     )
 }
 
 /// Returns a `PATH=` assignment that adds this binary's folder, or an empty string if it is already on the path.
-fn path_to_self() -> String {
+fn path_assignment_for_own_binary() -> String {
     let own = std::env::current_exe().ok();
     let Some(folder) = own.as_deref().and_then(Path::parent) else { return String::new() };
     let path = std::env::var_os("PATH").unwrap_or_default();

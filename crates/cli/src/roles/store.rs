@@ -71,10 +71,10 @@ fn is_locked(path: &Path) -> io::Result<bool> {
 /// Opens the data folder's store. If damage is detected later, it is recorded in the folder and the process aborts.
 pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
     if folder.condemned().is_none() {
-        match open_present(folder)? {
+        match open_current_store(folder)? {
             Opened::Whole(engine) => return Ok(*engine),
             Opened::Damaged(reason) => {
-                folder.check_peers(&reason)?;
+                folder.check_peers_can_rebuild_store(&reason)?;
                 folder.verdict().condemn(&reason)?;
             }
         }
@@ -87,7 +87,7 @@ pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
         "the store must not be used again: this host goes on with an empty one, and its replicas are rebuilt from their \
          peers; the old store is kept to be looked at until the next one is condemned"
     );
-    match open_present(folder)? {
+    match open_current_store(folder)? {
         Opened::Whole(engine) => Ok(*engine),
         Opened::Damaged(reason) => bail!("a new store is damaged already ({reason}): replace the disk"),
     }
@@ -97,14 +97,14 @@ fn seconds_now() -> u32 {
     u32::try_from(SystemClock::new().wall().0 / 1_000).unwrap_or(u32::MAX)
 }
 
-fn open_present(folder: &DataFolder) -> Result<Opened> {
+fn open_current_store(folder: &DataFolder) -> Result<Opened> {
     let store = folder.store_path();
-    if folder.store_begun() && !RocksEngine::exists(&store)? {
+    if folder.is_store_created() && !RocksEngine::exists(&store)? {
         return Ok(Opened::Damaged(format!("{} holds no database, and it did", store.display())));
     }
     match RocksEngine::open(&store, RocksOptions::default(), abort_on_damage(folder.verdict())) {
         Ok(engine) => {
-            folder.begin_store()?;
+            folder.mark_store_created()?;
             Ok(Opened::Whole(Box::new(engine)))
         }
         Err(EngineError::Damaged(reason)) => Ok(Opened::Damaged(reason)),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     /// Opens the store, writes a key, closes it, and returns the store's generation.
-    fn use_store(path: &Path) -> u32 {
+    fn write_to_store_and_get_generation(path: &Path) -> u32 {
         let folder = folder(path);
         let engine = open(&folder).expect("a store");
         let mut batch = WriteBatch::new();
@@ -154,23 +154,26 @@ mod tests {
     #[test]
     fn missing_store_is_replaced_by_a_new_generation() {
         let root = tempfile::tempdir().expect("a folder");
-        assert_eq!((use_store(root.path()), use_store(root.path())), (1, 1));
+        assert_eq!(
+            (write_to_store_and_get_generation(root.path()), write_to_store_and_get_generation(root.path())),
+            (1, 1)
+        );
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
-        let second = use_store(root.path());
-        assert!(second > 1 && use_store(root.path()) == second);
+        let second = write_to_store_and_get_generation(root.path());
+        assert!(second > 1 && write_to_store_and_get_generation(root.path()) == second);
         // An empty folder in place of the store also counts as a lost disk.
         let store = folder(root.path()).store_path();
         fs::remove_dir_all(&store).expect("a lost disk");
         fs::create_dir(&store).expect("an empty disk");
-        assert!(use_store(root.path()) > second);
+        assert!(write_to_store_and_get_generation(root.path()) > second);
     }
 
     #[test]
     fn a_store_that_lost_synced_writes_is_kept_aside_and_replaced() {
         let root = tempfile::tempdir().expect("a folder");
-        use_store(root.path());
+        write_to_store_and_get_generation(root.path());
         fs::remove_file(root.path().join("store/SYNCED")).expect("damaged");
-        assert!(use_store(root.path()) > 1);
+        assert!(write_to_store_and_get_generation(root.path()) > 1);
         assert!(root.path().join("store/CURRENT").exists(), "kept to be looked at");
         let engine = open(&folder(root.path())).expect("a store");
         assert_eq!(engine.damage().reported(), None);

@@ -34,12 +34,12 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
             let edits = vec![v1::TextEdit { position, delete_units: delete, insert: text }];
             let request = v1::EditTextRequest { name: name(&target), root, edits, ..Default::default() };
             let revision = client.edit_text(request).await?.revision;
-            print_changed(output, target.document.as_str(), revision)
+            print_document_revision(output, target.document.as_str(), revision)
         }
         SyncCommand::Patch { target, patch } => {
             let request = v1::PatchDocumentRequest { name: name(&target), patch, ..Default::default() };
             let revision = client.patch_document(request).await?.revision;
-            print_changed(output, target.document.as_str(), revision)
+            print_document_revision(output, target.document.as_str(), revision)
         }
         SyncCommand::Versions(target) => versions::list(client, output, &target).await,
         SyncCommand::Save { target, label } => versions::save(client, output, &target, label).await,
@@ -51,12 +51,12 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
             let new_name = format!("{}/documents/{new_document}", rooms::name(&target.room));
             let request = v1::RenameDocumentRequest { name: name(&target), new_name, ..Default::default() };
             let revision = client.rename_document(request).await?.revision;
-            print_changed(output, new_document.as_str(), revision)
+            print_document_revision(output, new_document.as_str(), revision)
         }
         SyncCommand::Delete(target) => {
             let request = v1::DeleteDocumentRequest { name: name(&target), ..Default::default() };
             let revision = client.delete_document(request).await?.revision;
-            print_changed(output, target.document.as_str(), revision)
+            print_document_revision(output, target.document.as_str(), revision)
         }
     }
 }
@@ -111,7 +111,7 @@ async fn run_follow(client: &Client, output: Output, target: &DocumentArgs, foll
         ..Default::default()
     };
     let mut stream = client.open_document(request).await?.reconnecting(RECONNECT_FOR);
-    events::print_all(output, &follow.end, async || stream.next().await).await
+    events::print_event_stream(output, &follow.end, async || stream.next().await).await
 }
 
 /// Reads a document's JSON in pages of the maximum size, because it may not fit in one response.
@@ -142,7 +142,7 @@ fn print_documents(output: Output, documents: &[v1::Document]) -> Result<()> {
     print::records(output, &columns, &documents.iter().map(record).collect::<Vec<_>>())
 }
 
-fn print_changed(output: Output, path: &str, revision: u64) -> Result<()> {
+fn print_document_revision(output: Output, path: &str, revision: u64) -> Result<()> {
     print::records(output, &["document", "revision"], &[vec![json!(path), json!(revision)]])
 }
 

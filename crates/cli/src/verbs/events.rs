@@ -11,15 +11,15 @@ use conclave_proto::v1::event::Kind;
 use serde_json::{Map, Value, json};
 
 use super::{body, print, queue};
-use crate::flags::{EndArgs, Output};
+use crate::flags::{Output, StopConditionArgs};
 
 /// Time for which a command keeps trying to resume a lost stream.
 pub const RECONNECT_FOR: Duration = Duration::from_secs(60);
 
 /// Prints updates until the stream ends or a stop condition in `end` is met.
-pub async fn print_all(
+pub async fn print_event_stream(
     output: Output,
-    end: &EndArgs,
+    end: &StopConditionArgs,
     mut next: impl AsyncFnMut() -> Option<Result<Update, ClientError>>,
 ) -> Result<()> {
     if output == Output::Table {
@@ -122,7 +122,7 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
             ("document_update", summary, fields)
         }
         Kind::DocumentChange(change) => {
-            let word = document_change(change.kind());
+            let word = document_change_label(change.kind());
             let v1::DocumentChange { document, new_document, .. } = change;
             let summary = match new_document.as_str() {
                 "" => format!("{document}  {word}"),
@@ -156,7 +156,7 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
             ("participant_snapshot", summary, fields)
         }
         Kind::ParticipantChange(change) => {
-            let word = participant_change(change.kind());
+            let word = participant_change_label(change.kind());
             let who = change.participant.unwrap_or_default();
             let summary = format!("{}  {word}", short_name(&who));
             ("participant_change", summary, json!({"change": word, "participant": participant(&who)}))
@@ -164,7 +164,7 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
     }
 }
 
-fn document_change(kind: v1::document_change::Kind) -> &'static str {
+fn document_change_label(kind: v1::document_change::Kind) -> &'static str {
     use v1::document_change::Kind;
     match kind {
         Kind::Unspecified => "changed",
@@ -174,7 +174,7 @@ fn document_change(kind: v1::document_change::Kind) -> &'static str {
     }
 }
 
-fn participant_change(kind: v1::participant_change::Kind) -> &'static str {
+fn participant_change_label(kind: v1::participant_change::Kind) -> &'static str {
     use v1::participant_change::Kind;
     match kind {
         Kind::Unspecified => "changed",

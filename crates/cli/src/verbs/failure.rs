@@ -64,12 +64,12 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use anyhow::Context;
-    use conclave_proto::status::{ApiError, frame_status};
+    use conclave_proto::status::{ApiError, to_session_frame_status};
 
     use super::*;
 
     fn refused(reason: ErrorReason) -> anyhow::Error {
-        ClientError::from(frame_status(&ApiError::new(reason, "no such room").into())).into()
+        ClientError::from(to_session_frame_status(&ApiError::new(reason, "no such room").into())).into()
     }
 
     #[test]

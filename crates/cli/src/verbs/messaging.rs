@@ -11,7 +11,7 @@ use serde_json::json;
 use super::events::{self, RECONNECT_FOR};
 use super::payload::{self, Content};
 use super::{participants, print, rooms};
-use crate::flags::{EndArgs, FollowArgs, MessageArgs, MessagingCommand, Output};
+use crate::flags::{FollowArgs, MessageArgs, MessagingCommand, Output, StopConditionArgs};
 use crate::roles::shutdown_signal;
 
 pub async fn run(client: &Client, output: Output, command: MessagingCommand) -> Result<()> {
@@ -32,7 +32,7 @@ async fn post(client: &Client, output: Output, room: &RoomName, message: Message
     for message in messages(message)? {
         let request =
             v1::PostMessageRequest { parent: rooms::name(room), message: Some(message), ..Default::default() };
-        let response = client.post_message(request).await.with_context(|| failed_after(posted.len()))?;
+        let response = client.post_message(request).await.with_context(|| describe_failed_message(posted.len()))?;
         posted.push(vec![json!(response.revision), json!(events::lane(response.lane()))]);
     }
     print::records(output, &["revision", "lane"], &posted)
@@ -41,7 +41,7 @@ async fn post(client: &Client, output: Output, room: &RoomName, message: Message
 async fn run_follow(client: &Client, output: Output, room: &RoomName, follow: &FollowArgs) -> Result<()> {
     let request = v1::FollowMessagesRequest { parent: rooms::name(room), after_revision: follow.after_revision };
     let mut stream = client.follow_messages(request).await?.reconnecting(RECONNECT_FOR);
-    events::print_all(output, &follow.end, async || stream.next().await).await
+    events::print_event_stream(output, &follow.end, async || stream.next().await).await
 }
 
 /// Sends ephemeral messages to the participants in `to`, or to all listeners if `to` is empty.
@@ -49,7 +49,7 @@ async fn send(client: &Client, output: Output, room: &RoomName, to: Vec<String>,
     let mut sent = Vec::new();
     for message in messages(message)? {
         let request = v1::SendEphemeralRequest { parent: rooms::name(room), message: Some(message), to: to.clone() };
-        let response = client.send_ephemeral(request).await.with_context(|| failed_after(sent.len()))?;
+        let response = client.send_ephemeral(request).await.with_context(|| describe_failed_message(sent.len()))?;
         let lane = events::lane(response.lane());
         sent.push(vec![json!(lane), json!(response.receiver_count), json!(response.missing)]);
     }
@@ -71,9 +71,9 @@ async fn listen(
     }
     let resource = format!("{}/ephemeral", rooms::name(room));
     let mut messages = session.subscribe(v1::Subscribe { resource, ..Default::default() }).await?;
-    let end = EndArgs { limit, until_live: false };
+    let end = StopConditionArgs { limit, until_live: false };
     let printed = tokio::select! {
-        printed = events::print_all(output, &end, async || messages.next().await) => printed,
+        printed = events::print_event_stream(output, &end, async || messages.next().await) => printed,
         stop = shutdown_signal() => stop,
         lost = session.detached() => Err(lost.into()),
     };
@@ -93,6 +93,6 @@ fn messages(message: MessageArgs) -> Result<Vec<v1::NewMessage>> {
     Ok(payload::read(message.payload)?.into_iter().map(new).collect())
 }
 
-fn failed_after(taken: usize) -> String {
+fn describe_failed_message(taken: usize) -> String {
     format!("message {} of those given", taken + 1)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use conclave_auth::{OpenRooms, Queues, Rights, SyncPath, SyncRights, TokenSpec};
+use conclave_auth::{AccessibleRooms, GrantedPath, PathRights, Queues, Rights, TokenSpec};
 use conclave_cluster::{ClusterTable, LeaderHints, TableClient};
 use conclave_types::{Clock, ProjectId};
 
@@ -18,12 +18,12 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Runs `conclave token create`.
 #[expect(clippy::print_stdout, reason = "the token is what this command is for")]
 pub async fn create_token(create: CreateToken) -> Result<()> {
-    let rooms = create.room.map_or(OpenRooms::All, OpenRooms::One);
+    let rooms = create.room.map_or(AccessibleRooms::All, AccessibleRooms::One);
     let rights = rights(&create.scopes)?;
     let spec = TokenSpec { participant: create.name, role: create.role, rooms, rights, lifetime: create.expires };
     let client = table_client(&create.operator)?;
     let table = table(&client).await?;
-    println!("{}", mint_for(&table, &create.project, &spec)?);
+    println!("{}", create_signed_token(&table, &create.project, &spec)?);
     client.shutdown().await;
     Ok(())
 }
@@ -46,7 +46,7 @@ pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
 }
 
 /// Creates a token signed with one of the cluster's keys for the project.
-pub fn mint_for(table: &ClusterTable, project: &ProjectId, spec: &TokenSpec) -> Result<String> {
+pub fn create_signed_token(table: &ClusterTable, project: &ProjectId, spec: &TokenSpec) -> Result<String> {
     let key = table.token_keys.values().find(|key| key.project == *project);
     let key = key.with_context(|| format!("the cluster has no token key for project {project}"))?;
     let key = conclave_auth::TokenKey {
@@ -94,7 +94,7 @@ fn rights(scopes: &[String]) -> Result<Rights> {
             "messaging.send" => rights.messaging.send = true,
             "messaging.read" => rights.messaging.read = true,
             "messaging.list" => rights.messaging.list = true,
-            "sync" => rights.sync = SyncRights::All,
+            "sync" => rights.sync = PathRights::All,
             other => match other.split_once('=') {
                 Some(("sync", path)) => grant(&mut rights.sync, path, false),
                 Some(("sync.read", path)) => grant(&mut rights.sync, path, true),
@@ -107,12 +107,12 @@ fn rights(scopes: &[String]) -> Result<Rights> {
 
 /// Grants access to the documents that match `path`. The permission is appended to keep the order of the flags, which
 /// matters because the first matching path wins.
-fn grant(sync: &mut SyncRights, path: &str, read_only: bool) {
-    let path = SyncPath { pattern: path.into(), read_only };
+fn grant(sync: &mut PathRights, path: &str, read_only: bool) {
+    let path = GrantedPath { pattern: path.into(), read_only };
     match sync {
-        SyncRights::All => {}
-        SyncRights::None => *sync = SyncRights::Paths(vec![path]),
-        SyncRights::Paths(paths) => paths.push(path),
+        PathRights::All => {}
+        PathRights::None => *sync = PathRights::Paths(vec![path]),
+        PathRights::Paths(paths) => paths.push(path),
     }
 }
 
@@ -129,10 +129,10 @@ mod tests {
         assert_eq!(given(&[]).expect("all"), Rights::admin());
         let some = given(&["messaging.read", "sync.read=notes/*", "sync=drafts/a"]).expect("scopes");
         let messaging = conclave_auth::MessagingRights { read: true, ..Default::default() };
-        let path = |text: &str, read_only| SyncPath { pattern: text.into(), read_only };
-        let sync = SyncRights::Paths(vec![path("notes/*", true), path("drafts/a", false)]);
+        let path = |text: &str, read_only| GrantedPath { pattern: text.into(), read_only };
+        let sync = PathRights::Paths(vec![path("notes/*", true), path("drafts/a", false)]);
         assert_eq!(some, Rights { messaging, sync, ..Default::default() });
-        assert_eq!(given(&["sync", "sync.read=a"]).expect("scopes").sync, SyncRights::All);
+        assert_eq!(given(&["sync", "sync.read=a"]).expect("scopes").sync, PathRights::All);
     }
 
     #[test]

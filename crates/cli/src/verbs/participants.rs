@@ -17,7 +17,7 @@ pub async fn run(client: &Client, output: Output, command: ParticipantsCommand) 
         ParticipantsCommand::Watch { room, end } => {
             let request = v1::WatchParticipantsRequest { parent: rooms::name(&room) };
             let mut stream = client.watch_participants(request).await?.reconnecting(RECONNECT_FOR);
-            events::print_all(output, &end, async || stream.next().await).await
+            events::print_event_stream(output, &end, async || stream.next().await).await
         }
         ParticipantsCommand::Attach(attach) => run_attach(client, output, attach).await,
     }

@@ -52,9 +52,9 @@ pub async fn run(client: &Client, output: Output, command: QueueCommand) -> Resu
 }
 
 fn name(target: &QueueArgs) -> String {
-    name_of(&target.room, &target.queue)
+    queue_resource_name(&target.room, &target.queue)
 }
 
-fn name_of(room: &RoomName, queue: &QueueName) -> String {
+fn queue_resource_name(room: &RoomName, queue: &QueueName) -> String {
     format!("rooms/{room}/queues/{queue}")
 }

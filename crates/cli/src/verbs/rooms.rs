@@ -118,7 +118,7 @@ async fn watch(
         topics: topics.iter().map(topic).collect(),
     };
     let mut stream = client.watch_room(request).await?.reconnecting(RECONNECT_FOR);
-    events::print_all(output, &follow.end, async || stream.next().await).await
+    events::print_event_stream(output, &follow.end, async || stream.next().await).await
 }
 
 pub fn name(room: &RoomName) -> String {

@@ -51,7 +51,7 @@ pub async fn run(
             Ok(Ok(mut stream)) => {
                 match opened.take() {
                     Some(opened) => drop(opened.send(Ok(()))),
-                    None => shared.count_resume(),
+                    None => shared.increment_resume_count(),
                 }
                 let ended = read(&shared, &mut stream).await;
                 attempts.restart();
@@ -62,7 +62,7 @@ pub async fn run(
             break ClientError::closed();
         }
         let try_at = match ended {
-            Ended::Failed(error) if !error.is_transient() || attempts.are_over() => break error,
+            Ended::Failed(error) if !error.is_transient() || attempts.is_past_time_limit() => break error,
             Ended::Failed(error) => {
                 tracing::debug!(%error, "session lost its stream");
                 attempts.next(error.retry_after)
@@ -86,7 +86,7 @@ async fn attach(shared: &Arc<Shared>, client: &Client, room: &str) -> Result<Str
     grpc.ready().await.map_err(|error| ClientError::from(Status::unavailable(error.to_string())))?;
     let response = grpc.streaming(client.request(frames), CONNECT, FrameCodec).await?;
     let mut stream = response.into_inner();
-    let first = stream.message().await.map_err(|status| keep_token_from_status(shared, status))?;
+    let first = stream.message().await.map_err(|status| store_resume_token_from_status(shared, status))?;
     match first.and_then(|frame| frame.body) {
         Some(Response::Welcome(welcome)) => shared.welcome(number, welcome),
         Some(_) => return Err(Status::internal("the first frame is not Welcome").into()),
@@ -144,7 +144,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
             },
             Ok(None) => return announced.map_or(Ended::Closed, Ended::Announced),
             Err(status) => {
-                let error = keep_token_from_status(shared, status);
+                let error = store_resume_token_from_status(shared, status);
                 return match announced {
                     Some(pause) if error.is_transient() => Ended::Announced(pause),
                     _ => Ended::Failed(error),
@@ -193,7 +193,7 @@ fn take(shared: &Shared, frame: ServerFrame) -> Handled {
             return Handled::Farewell(after.unwrap_or_default());
         }
         Response::Welcome(welcome) => {
-            shared.keep_token(welcome.resume_token);
+            shared.store_resume_token(welcome.resume_token);
             return Handled::Answer;
         }
         Response::Status(status) if frame.reply_to > 0 => {
@@ -204,7 +204,7 @@ fn take(shared: &Shared, frame: ServerFrame) -> Handled {
             return shared.hand(frame.subscription, Err(status.into())).map_or(Handled::Event, Handled::Overflow);
         }
         Response::Status(status) => {
-            shared.lose_participant(status.into());
+            shared.record_failed_reattach(status.into());
             return Handled::Answer;
         }
         response => {
@@ -218,10 +218,10 @@ fn take(shared: &Shared, frame: ServerFrame) -> Handled {
     shared.hand(frame.subscription, Ok(update)).map_or(Handled::Event, Handled::Overflow)
 }
 
-fn keep_token_from_status(shared: &Shared, status: Status) -> ClientError {
+fn store_resume_token_from_status(shared: &Shared, status: Status) -> ClientError {
     let token = status.metadata().get_bin(RESUME_TOKEN_TRAILER);
     if let Some(token) = token.and_then(|token| token.to_bytes().ok()) {
-        shared.keep_token(token);
+        shared.store_resume_token(token);
     }
     status.into()
 }

@@ -247,7 +247,7 @@ impl Shared {
         wake(state);
     }
 
-    pub fn count_resume(&self) {
+    pub fn increment_resume_count(&self) {
         self.state.lock().resumes += 1;
     }
 
@@ -281,7 +281,7 @@ impl Shared {
     }
 
     /// Records that reattaching the participant failed.
-    pub fn lose_participant(&self, why: ClientError) {
+    pub fn record_failed_reattach(&self, why: ClientError) {
         self.state.lock().presence.lose(why);
         self.changed.notify_waiters();
     }
@@ -300,7 +300,7 @@ impl Shared {
         wake(state);
     }
 
-    pub fn keep_token(&self, token: Bytes) {
+    pub fn store_resume_token(&self, token: Bytes) {
         self.state.lock().resume_token = token;
     }
 

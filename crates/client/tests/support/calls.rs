@@ -40,7 +40,7 @@ impl RoomService for Service {
     ) -> Result<Response<v1::ListRoomsResponse>, Status> {
         self.leading(request.metadata())?;
         let request = request.into_inner();
-        let page = RoomsPage::of_token(&request.page_token)?;
+        let page = RoomsPage::from_page_token(&request.page_token)?;
         let shard = page.shard.0;
         let first = if page.after.is_some() { 1 } else { 0 };
         let numbers: Vec<u16> = (first..2).take(request.page_size as usize).collect();

@@ -104,7 +104,7 @@ impl Cluster {
         self.state.lock().step_down_after = Some(items);
     }
 
-    pub fn cut_next_write(&self) {
+    pub fn apply_next_write_but_lose_its_reply(&self) {
         self.state.lock().cut_writes += 1;
     }
 
@@ -119,7 +119,7 @@ impl Cluster {
     }
 
     /// Simulates that every session was resumed on another stream, which supersedes its current stream.
-    pub fn attach_elsewhere(&self) {
+    pub fn supersede_all_session_streams(&self) {
         for record in self.state.lock().sessions.values_mut() {
             record.attachment += 1;
         }
@@ -295,7 +295,7 @@ impl Service {
     }
 
     /// Steps down and returns true if the item count set by `step_down_after` has been reached.
-    fn steps_down(&self) -> bool {
+    fn step_down_if_item_count_reached(&self) -> bool {
         let mut state = self.cluster.state.lock();
         let applied = state.items.len();
         let down = state.step_down_after.take_if(|after| applied >= *after).is_some();
@@ -306,7 +306,7 @@ impl Service {
         down
     }
 
-    fn is_mute(&self) -> bool {
+    fn is_withholding_replies(&self) -> bool {
         let state = self.cluster.state.lock();
         state.mute_after.is_some_and(|after| state.items.len() > after)
     }
@@ -341,12 +341,12 @@ impl Service {
                 }
             };
             let Ok(Some(frame)) = frame else { return };
-            if self.steps_down() {
+            if self.step_down_if_item_count_reached() {
                 let _ = outbound.send(Err(self.cluster.not_leader())).await;
                 return;
             }
             let Some(reply) = self.answer(session, frame) else { continue };
-            if !self.is_mute() && outbound.send(Ok(reply)).await.is_err() {
+            if !self.is_withholding_replies() && outbound.send(Ok(reply)).await.is_err() {
                 return;
             }
         }
@@ -365,7 +365,7 @@ impl Service {
             }
             _ => Err(ApiError::unimplemented("this frame").into()),
         };
-        let body = body.unwrap_or_else(|status| Body::Status(conclave_proto::status::frame_status(&status)));
+        let body = body.unwrap_or_else(|status| Body::Status(conclave_proto::status::to_session_frame_status(&status)));
         Some(v1::ServerFrame { reply_to: frame.sequence, body: Some(body), ..Default::default() })
     }
 }

@@ -94,15 +94,15 @@ impl Attachment {
     }
 
     pub async fn say(&self, reply_to: u64, subscription: u64, body: Body) {
-        self.say_at(reply_to, subscription, 0, body).await;
+        self.send_frame_with_revision(reply_to, subscription, 0, body).await;
     }
 
     /// Sends one event with this revision on a subscription.
     pub async fn tell(&self, subscription: u64, revision: u64) {
-        self.say_at(0, subscription, revision, Body::EventBatch(batch(revision))).await;
+        self.send_frame_with_revision(0, subscription, revision, Body::EventBatch(batch(revision))).await;
     }
 
-    async fn say_at(&self, reply_to: u64, subscription: u64, revision: u64, body: Body) {
+    async fn send_frame_with_revision(&self, reply_to: u64, subscription: u64, revision: u64, body: Body) {
         let frame = ServerFrame { reply_to, revision, subscription, body: Some(body) };
         in_time(self.replies.send(Ok(frame))).await.expect("a living stream");
     }

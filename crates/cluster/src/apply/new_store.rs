@@ -23,19 +23,23 @@ pub(super) fn replace_lost_replicas(
     lost: u32,
     given: u32,
 ) -> Result<(), MetaRefusal> {
-    if let Some(group) = only_replica(table, node) {
+    if let Some(group) = group_with_only_replica_on(table, node) {
         return Err(MetaRefusal::OnlyReplica { node, lost, group });
     }
     table.nodes.entry(node).and_modify(|known| known.store = given);
     renew(&mut table.meta_replicas, &table.nodes, &mut table.next_replica);
     for shard in table.shards.iter_mut().filter(|shard| shard.state == ShardState::Active) {
-        renew_shard(shard, &table.nodes, &mut table.next_replica);
+        replace_lost_shard_replicas(shard, &table.nodes, &mut table.next_replica);
     }
     Ok(())
 }
 
 /// Replaces the shard's replicas whose stores were lost. Increments the shard's epoch if any was replaced.
-pub(super) fn renew_shard(shard: &mut Shard, nodes: &BTreeMap<NodeUuid, Node>, next_replica: &mut ReplicaId) {
+pub(super) fn replace_lost_shard_replicas(
+    shard: &mut Shard,
+    nodes: &BTreeMap<NodeUuid, Node>,
+    next_replica: &mut ReplicaId,
+) {
     let renewed = renew(&mut shard.replicas, nodes, next_replica);
     if let Some(new) = renewed.get(&shard.preferred_leader) {
         shard.preferred_leader = *new;
@@ -64,7 +68,7 @@ fn renew(
 }
 
 /// Returns a group whose only replica is on `node`, if there is one.
-fn only_replica(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
+fn group_with_only_replica_on(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
     if table.meta_replicas.len() == 1 && table.meta_replica_of(node).is_some() {
         return Some(LostGroup::Metadata);
     }

@@ -63,10 +63,10 @@ impl FolderRecord {
         if facts.get("checksum") != Some(&checksum(&text[..body]).as_str()) {
             return Err(damaged("its checksum is wrong"));
         }
-        FolderRecord::from_facts(&facts).map_err(|field| damaged(&format!("{field} is missing or malformed")))
+        FolderRecord::from_identity_fields(&facts).map_err(|field| damaged(&format!("{field} is missing or malformed")))
     }
 
-    fn from_facts(facts: &BTreeMap<&str, &str>) -> Result<Self, &'static str> {
+    fn from_identity_fields(facts: &BTreeMap<&str, &str>) -> Result<Self, &'static str> {
         let cluster = match facts.get("cluster") {
             Some(text) => Some(text.parse().map_err(|_| "cluster")?),
             None => None,
@@ -82,7 +82,7 @@ impl FolderRecord {
             Some(number) => number.parse().ok().filter(|number| *number > FIRST_STORE).ok_or("store")?,
             None => FIRST_STORE,
         };
-        // Identity files of older versions lack `store_begun`. If such a file records a cluster id, its first store had
+        // Identity files of older versions lack `is_store_created`. If such a file records a cluster id, its first store had
         // been created.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
         Ok(FolderRecord {

@@ -66,7 +66,7 @@ impl DataFolder {
     }
 
     /// True if the store in use was created earlier, and so must still exist.
-    pub fn store_begun(&self) -> bool {
+    pub fn is_store_created(&self) -> bool {
         self.identity.record.lock().store_begun
     }
 
@@ -81,7 +81,7 @@ impl DataFolder {
     }
 
     /// Records that the store exists. Call this after creating the store and before its first write.
-    pub fn begin_store(&self) -> Result<(), FolderError> {
+    pub fn mark_store_created(&self) -> Result<(), FolderError> {
         self.identity.change(|record| {
             record.store_begun = true;
             Ok(())
@@ -89,7 +89,7 @@ impl DataFolder {
     }
 
     /// Fails if this host is the only one in its cluster, because no peer could rebuild its store.
-    pub fn check_peers(&self, reason: &str) -> Result<(), FolderError> {
+    pub fn check_peers_can_rebuild_store(&self, reason: &str) -> Result<(), FolderError> {
         match &self.origin {
             Origin::Founder { hosts, .. } if hosts.len() == 1 => {
                 Err(FolderError::NoPeers { store: self.store_path(), reason: reason.into() })
@@ -103,7 +103,7 @@ impl DataFolder {
     /// Keeps that store for inspection and removes older ones, so the disk needs space for only one extra copy.
     pub fn succeed(&self, seconds: u32) -> Result<Option<Successor>, FolderError> {
         let Some(reason) = self.condemned() else { return Ok(None) };
-        self.check_peers(&reason)?;
+        self.check_peers_can_rebuild_store(&reason)?;
         let condemned = self.store_path();
         self.identity.change(|record| {
             record.store = seconds.max(record.store + 1);
@@ -178,10 +178,10 @@ mod tests {
     fn unusable_store_is_replaced_once_and_older_stores_are_removed() {
         let root = tempfile::tempdir().expect("a folder");
         let mut folder = open(root.path());
-        assert_eq!((folder.store(), folder.store_begun(), folder.condemned()), (1, false, None));
+        assert_eq!((folder.store(), folder.is_store_created(), folder.condemned()), (1, false, None));
         for number in 2..=4 {
             fs::create_dir(folder.store_path()).expect("a store");
-            folder.begin_store().expect("begun");
+            folder.mark_store_created().expect("begun");
             assert_eq!(folder.succeed(0).expect("no verdict"), None);
             let condemned = folder.store_path();
             folder.verdict().condemn("block 7\nis not what was written").expect("condemned");
@@ -195,7 +195,7 @@ mod tests {
             );
             assert!(condemned.exists());
             folder = open(root.path());
-            assert_eq!((folder.store(), folder.store_begun(), folder.condemned()), (number, false, None));
+            assert_eq!((folder.store(), folder.is_store_created(), folder.condemned()), (number, false, None));
             assert_eq!(folder.succeed(0).expect("no verdict"), None);
         }
         let left: Vec<bool> = ["store", "store-2", "store-3"].map(|name| root.path().join(name).exists()).to_vec();
@@ -207,7 +207,7 @@ mod tests {
         let root = tempfile::tempdir().expect("a folder");
         let lose_store = |seconds| {
             let folder = open(root.path());
-            folder.begin_store().expect("begun");
+            folder.mark_store_created().expect("begun");
             folder.verdict().condemn("gone").expect("condemned");
             folder.succeed(seconds).expect("a successor").expect("condemned before");
             folder.store()
@@ -254,10 +254,10 @@ mod tests {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.learn_cluster(ClusterUuid([3; 16])).expect("learned");
-        assert!(open(root.path()).store_begun());
+        assert!(open(root.path()).is_store_created());
         folder.verdict().condemn("gone").expect("condemned");
         folder.succeed(0).expect("a successor");
-        assert!(!open(root.path()).store_begun(), "the second store does not exist yet");
+        assert!(!open(root.path()).is_store_created(), "the second store does not exist yet");
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl Clock for NoClock {
 }
 
 /// The configuration and disk state of a test host, which survive its restarts.
-pub struct HostSeed {
+pub struct TestHostSetup {
     pub address: String,
     pub token: ClusterToken,
     pub origin: Origin,
@@ -53,8 +53,8 @@ pub struct HostSeed {
 }
 
 /// Creates `count` hosts configured to found one cluster.
-pub fn founders(count: usize) -> Vec<HostSeed> {
-    let mut seeds: Vec<HostSeed> = (0..count).map(|_| HostSeed::new(Origin::Joined)).collect();
+pub fn founders(count: usize) -> Vec<TestHostSetup> {
+    let mut seeds: Vec<TestHostSetup> = (0..count).map(|_| TestHostSetup::new(Origin::Joined)).collect();
     let hosts: Vec<String> = seeds.iter().map(|seed| seed.address.clone()).collect();
     for seed in &mut seeds {
         seed.origin = Origin::founder(hosts.clone(), &seed.address).unwrap();
@@ -62,11 +62,11 @@ pub fn founders(count: usize) -> Vec<HostSeed> {
     seeds
 }
 
-impl HostSeed {
-    pub fn new(origin: Origin) -> HostSeed {
+impl TestHostSetup {
+    pub fn new(origin: Origin) -> TestHostSetup {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        HostSeed {
+        TestHostSetup {
             address: listener.local_addr().unwrap().to_string(),
             token: token(),
             origin,
@@ -85,22 +85,22 @@ impl HostSeed {
     }
 
     /// The same host with nothing on its disk.
-    pub fn emptied(&self) -> HostSeed {
-        HostSeed {
+    pub fn emptied(&self) -> TestHostSetup {
+        TestHostSetup {
             address: self.address.clone(),
             listener: Mutex::default(),
             join: self.join.clone(),
-            ..HostSeed::new(self.origin.clone())
+            ..TestHostSetup::new(self.origin.clone())
         }
     }
 
     /// The same host at another address.
-    pub fn moved(&self) -> HostSeed {
-        HostSeed {
+    pub fn moved(&self) -> TestHostSetup {
+        TestHostSetup {
             join: self.join.clone(),
             folder: self.folder.clone(),
             engine: self.engine.clone(),
-            ..HostSeed::new(self.origin.clone())
+            ..TestHostSetup::new(self.origin.clone())
         }
     }
 
@@ -174,7 +174,10 @@ impl Host {
     }
 }
 
-pub async fn table_where(mut watch: TableWatch, holds: impl Fn(&ClusterTable) -> bool) -> Arc<ClusterTable> {
+pub async fn wait_for_table_matching(
+    mut watch: TableWatch,
+    holds: impl Fn(&ClusterTable) -> bool,
+) -> Arc<ClusterTable> {
     let found = watch.wait_for(|table| table.as_deref().is_some_and(&holds));
     let found = tokio::time::timeout(TIMEOUT, found).await.expect("the table never came to this");
     found.unwrap().clone().unwrap()

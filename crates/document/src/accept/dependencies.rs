@@ -47,8 +47,8 @@ pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Appli
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
     // A Skip block before a client's first block or after its last block leaves the client's clock range contiguous.
-    // `takes_all` therefore misses it, and `has_holes` must be checked too.
-    if !is_flawed && !has_holes && deletes_all && reach.takes_all() {
+    // `accepts_every_block` therefore misses it, and `has_holes` must be checked too.
+    if !is_flawed && !has_holes && deletes_all && reach.accepts_every_block() {
         return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
     let mut copying = Copying::new(update, &reach);
@@ -198,7 +198,7 @@ impl<'a> Reach<'a> {
         }
     }
 
-    fn takes_all(&self) -> bool {
+    fn accepts_every_block(&self) -> bool {
         self.clients.iter().all(|(client, reached)| {
             let is_whole = |run: &AddedClocks| (run.from, run.to) == (reached.from, reached.to);
             matches!(&reached.runs[..], [only] if is_whole(only) && only.from >= self.known(*client))
@@ -292,7 +292,7 @@ impl Visitor for Copying<'_, '_> {
                 continue;
             }
             let content = rest.first();
-            let LeftOut { clocks, placeholder } = rest.leave_out(usize::MAX)?;
+            let LeftOut { clocks, placeholder } = rest.replace_first_with_placeholder(usize::MAX)?;
             self.add(clock, &placeholder);
             self.flawed.push(Unstorable { clocks, content, reason: reason.clone() });
         }

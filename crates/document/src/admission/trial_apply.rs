@@ -32,7 +32,7 @@ pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<
     let mut loaded = Loaded::empty(YjsClient(0));
     loaded.set_nesting_depth(survey.types);
     if survey.subdocuments > 0 {
-        loaded.has_subdocuments();
+        loaded.mark_as_having_subdocuments();
     }
     loaded.apply([stage, decoded], |txn| txn.gc(None)).map_err(refused)?;
     let encoded = loaded.read(|txn| txn.encode_state_as_update_v1(&StateVector::default()));
@@ -47,7 +47,7 @@ pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<
 /// Returns the update with any impossible element positions corrected, or `None` if it needs no correction. The
 /// positions are checked against the stub document `stage`.
 fn placed(stage: &[u8], update: &[u8], survey: &Survey) -> Result<Option<Update>, UpdateError> {
-    let mut places = Places::of_documents();
+    let mut places = Places::for_stored_document();
     places.add(stage, &super::survey(stage, Bounds::DOCUMENT)?)?;
     match places.add(update, survey)? {
         Cow::Borrowed(_) => Ok(None),

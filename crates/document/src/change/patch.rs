@@ -228,7 +228,7 @@ impl Patcher<'_, '_> {
             .ok_or_else(|| self.invalid("value", "must be an object, an array or a text: it is a root type's"))?;
         self.kinds.insert(root.to_owned(), kind);
         let shape = shape_of_root(self.txn, root);
-        if self.change_inside(&shape, value) {
+        if self.edit_shared_type_in_place(&shape, value) {
             return Ok(());
         }
         self.clear_root(root)?;
@@ -285,10 +285,10 @@ impl Patcher<'_, '_> {
     /// True if `present` already equals `value`, or was edited in place to equal it.
     fn try_update_in_place(&mut self, present: Out, value: &Value) -> bool {
         let shape = Shape::of(&present);
-        same(&view::value(present, self.txn), value) || self.change_inside(&shape, value)
+        same(&view::value(present, self.txn), value) || self.edit_shared_type_in_place(&shape, value)
     }
 
-    fn change_inside(&mut self, shape: &Shape, value: &Value) -> bool {
+    fn edit_shared_type_in_place(&mut self, shape: &Shape, value: &Value) -> bool {
         match (shape, value) {
             (Shape::Map(map), Value::Object(wanted)) => {
                 let present: Vec<String> = map.keys(self.txn).map(str::to_owned).collect();

@@ -52,7 +52,7 @@ impl Runs {
         }
         let (chunk, run) = if at == 0 { (0, 0) } else { self.split_after(at) };
         let before = run.checked_sub(1).map(|run| self.chunks[chunk].runs[run]);
-        let right = self.first_from(chunk, run);
+        let right = self.first_clock_at_or_after(chunk, run);
         let runs = &mut self.chunks[chunk].runs;
         match run.checked_sub(1).map(|before| &mut runs[before]) {
             Some(before) if !before.deleted && before.clock + u64::from(before.len) == clock => before.len += len,
@@ -124,7 +124,7 @@ impl Runs {
         runs.insert(run + 1, rest);
     }
 
-    fn first_from(&self, chunk: usize, run: usize) -> Option<u64> {
+    fn first_clock_at_or_after(&self, chunk: usize, run: usize) -> Option<u64> {
         let here = self.chunks[chunk].runs.get(run);
         let later = || self.chunks[chunk + 1..].iter().find_map(|chunk| chunk.runs.first());
         here.or_else(later).map(|run| run.clock)

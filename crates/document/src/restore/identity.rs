@@ -34,7 +34,7 @@ impl Identities {
         let steps = cost(&self.present) + cost(&self.past);
         let Some(steps_left) = self.steps_left.checked_sub(steps) else { return Vec::new() };
         self.steps_left = steps_left;
-        in_order(&characters(present, txn, &self.present), &characters(wanted, past, &self.past))
+        matching_id_index_pairs(&characters(present, txn, &self.present), &characters(wanted, past, &self.past))
     }
 }
 
@@ -62,7 +62,7 @@ fn characters(text: &TextRef, txn: &mut TransactionMut<'_>, state: &Snapshot) ->
 }
 
 /// Returns the index pairs of the ids in both lists. Yjs elements never move, so the pairs ascend in both.
-fn in_order(old: &[Option<ID>], new: &[Option<ID>]) -> Vec<(usize, usize)> {
+fn matching_id_index_pairs(old: &[Option<ID>], new: &[Option<ID>]) -> Vec<(usize, usize)> {
     let places: HashMap<ID, usize> = new.iter().enumerate().filter_map(|(at, id)| Some(((*id)?, at))).collect();
     let shared = old.iter().enumerate().filter_map(|(at, id)| Some((at, *places.get(id.as_ref()?)?)));
     shared.collect()

@@ -64,13 +64,13 @@ impl Restorer<'_, '_, '_> {
         };
         let (mut delta, mut left, mut right) = (Vec::new(), 0, 0);
         for hunk in &hunks {
-            self.same_embedded(&old, &new, (left, right), hunk.old.start);
+            self.restore_matched_embeds(&old, &new, (left, right), hunk.old.start);
             delta.push(Delta::Retain(old.units(left..hunk.old.start), None));
             delta.push(Delta::Deleted(old.units(hunk.old.clone())));
             self.insert_text(&new, hunk.new.clone(), &mut delta);
             (left, right) = (hunk.old.end, hunk.new.end);
         }
-        self.same_embedded(&old, &new, (left, right), old.names.len());
+        self.restore_matched_embeds(&old, &new, (left, right), old.names.len());
         delta.retain(|step| !matches!(step, Delta::Retain(0, None) | Delta::Deleted(0)));
         if !hunks.is_empty() {
             present.apply_delta(self.txn, delta);
@@ -94,7 +94,7 @@ impl Restorer<'_, '_, '_> {
     }
 
     /// Restores the content of embedded types that exist in both states.
-    fn same_embedded(&mut self, old: &Elements, new: &Elements, (left, right): (usize, usize), end: usize) {
+    fn restore_matched_embeds(&mut self, old: &Elements, new: &Elements, (left, right): (usize, usize), end: usize) {
         let names = old.names[left..end].iter().enumerate();
         for (at, _) in names.filter(|(_, name)| **name >= FIRST_EMBEDDED) {
             let (found, wanted) = (old.piece(left + at).0, new.piece(right + at).0);

@@ -56,10 +56,12 @@ impl<'a> Parts<'a> {
     pub fn add(&mut self, block: &Block) -> Result<(), UpdateError> {
         let bytes = &self.update[block.bytes.0..block.bytes.1];
         let at = Id { client: block.client, clock: block.clock };
-        if self.open.size_with(at, bytes.len()) > self.sizes.usual || !self.open.may_name(MAX_CLIENTS_PER_BLOCK) {
+        if self.open.size_after_adding_block(at, bytes.len()) > self.sizes.usual
+            || !self.open.can_refer_to_more_clients(MAX_CLIENTS_PER_BLOCK)
+        {
             self.close();
         }
-        if self.open.size_with(at, bytes.len()) > self.sizes.usual {
+        if self.open.size_after_adding_block(at, bytes.len()) > self.sizes.usual {
             return self.cut(block);
         }
         self.open.add(at, block.place, bytes);
@@ -73,7 +75,7 @@ impl<'a> Parts<'a> {
         while !rest.is_empty() {
             self.close();
             let at = rest.begin();
-            let around = self.open.size_with(at, 0);
+            let around = self.open.size_after_adding_block(at, 0);
             let room = |bytes: usize| bytes.saturating_sub(around);
             let mut taken = rest.take(room(self.sizes.usual))?;
             if matches!(taken, Taken::NoRoom { .. }) && self.sizes.largest > self.sizes.usual {
@@ -83,7 +85,7 @@ impl<'a> Parts<'a> {
                 Taken::Piece(bytes) => self.open.add(at, block.place, &bytes),
                 Taken::NoRoom { bytes } => {
                     let content = rest.first();
-                    let left_out = rest.leave_out(room(self.sizes.usual))?;
+                    let left_out = rest.replace_first_with_placeholder(room(self.sizes.usual))?;
                     self.open.add(at, block.place, &left_out.placeholder);
                     self.too_large.push(TooLarge { clocks: left_out.clocks, content, bytes: around + bytes });
                 }
@@ -94,7 +96,7 @@ impl<'a> Parts<'a> {
 
     /// Adds a deleted range. Call this after all blocks are added, with the ranges grouped by client.
     pub fn delete(&mut self, range: &AddedClocks) -> Result<(), UpdateError> {
-        if self.open.size_with_deleted(range) > self.sizes.usual || !self.open.may_name(1) {
+        if self.open.size_with_deleted(range) > self.sizes.usual || !self.open.can_refer_to_more_clients(1) {
             self.close();
         }
         let bytes = self.open.size_with_deleted(range);
@@ -144,7 +146,7 @@ struct Deleted {
 
 impl Part {
     /// Returns the size that the part would have after adding a block of `bytes` bytes.
-    fn size_with(&self, at: Id, bytes: usize) -> usize {
+    fn size_after_adding_block(&self, at: Id, bytes: usize) -> usize {
         let (sections, grown) = match self.sections.get(&at.client) {
             Some(section) => (self.sections.len(), growth(section.count)),
             None => (self.sections.len() + 1, 1 + number_len(at.client.0) + number_len(at.clock)),
@@ -162,7 +164,7 @@ impl Part {
     }
 
     /// True if the part can refer to `clients` more clients without exceeding the limit for an update.
-    fn may_name(&self, clients: usize) -> bool {
+    fn can_refer_to_more_clients(&self, clients: usize) -> bool {
         self.sections.len() + self.named.len() + clients <= MAX_UPDATE_CLIENTS
     }
 

@@ -59,7 +59,7 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
             flaw = json(cursor.text()?).err();
             1
         }
-        TYPE => return Ok(Read { len: 1, content: Content::Type, flaw: nested_type(cursor)? }),
+        TYPE => return Ok(Read { len: 1, content: Content::Type, flaw: parse_nested_type(cursor)? }),
         VALUES => {
             let values = cursor.count(1)?;
             for _ in 0..values {
@@ -87,7 +87,7 @@ pub fn utf16_len(text: &str) -> u64 {
 }
 
 /// Parses a nested type. Returns the reason, if any, why it must not be stored.
-fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
+fn parse_nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
     const XML_ELEMENT: u8 = 3;
     const XML_HOOK: u8 = 5;
     match cursor.byte()? {
@@ -127,7 +127,7 @@ struct Open {
 
 /// Parses one value, including nested values. Returns `Some` if it is nested too deeply to be stored.
 pub fn value(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
-    match scalar_or_open(cursor)? {
+    match read_scalar_or_container_header(cursor)? {
         None => Ok(None),
         Some(entered) => inside(cursor, entered),
     }
@@ -162,7 +162,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
                 depth -= 1;
             }
         }
-        if let Some(entered) = scalar_or_open(cursor)? {
+        if let Some(entered) = read_scalar_or_container_header(cursor)? {
             match open.get_mut(depth) {
                 Some(slot) => {
                     *slot = entered;
@@ -181,7 +181,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
     }
 }
 
-fn scalar_or_open(cursor: &mut Cursor<'_>) -> Result<Option<Open>, UpdateError> {
+fn read_scalar_or_container_header(cursor: &mut Cursor<'_>) -> Result<Option<Open>, UpdateError> {
     match cursor.byte()? {
         UNDEFINED | NULL | FALSE | TRUE => {}
         INTEGER => cursor.skip_signed()?,

@@ -82,7 +82,7 @@ impl<'a> Rest<'a> {
     pub fn take(&mut self, room: usize) -> Result<Taken, UpdateError> {
         match self.elements.take(room.saturating_sub(self.head.len()))? {
             Some(run) => Ok(Taken::Piece(self.piece(&run))),
-            None => Ok(Taken::NoRoom { bytes: self.head.len() + self.elements.least_bytes()? }),
+            None => Ok(Taken::NoRoom { bytes: self.head.len() + self.elements.first_element_size()? }),
         }
     }
 
@@ -102,7 +102,7 @@ impl<'a> Rest<'a> {
 
     /// Replaces the first element with a deleted placeholder. If even the block header does not fit in `room` bytes,
     /// replaces the rest of the block with a garbage-collected block.
-    pub fn leave_out(&mut self, room: usize) -> Result<LeftOut, UpdateError> {
+    pub fn replace_first_with_placeholder(&mut self, room: usize) -> Result<LeftOut, UpdateError> {
         let Id { client, clock: from } = self.begin();
         let mut placeholder = std::mem::take(&mut self.head);
         let left = self.block.clock + self.block.len - from;
@@ -111,7 +111,7 @@ impl<'a> Rest<'a> {
             left
         } else {
             placeholder[0] = placeholder[0] & !CONTENT_BITS | DELETED;
-            self.elements.pass_over()?
+            self.elements.skip_first_element()?
         };
         write_number(&mut placeholder, clocks);
         self.clock += clocks;
@@ -167,11 +167,11 @@ impl<'a> Elements<'a> {
         while count < *left && value(&mut cursor)?.is_none() {
             (count, end) = (count + 1, cursor.position());
         }
-        Ok(take_first(left, bytes, count, end))
+        Ok(take_first_values(left, bytes, count, end))
     }
 
     /// Skips the first element and returns its number of clocks.
-    fn pass_over(&mut self) -> Result<u64, UpdateError> {
+    fn skip_first_element(&mut self) -> Result<u64, UpdateError> {
         match self {
             Self::Text(text) => {
                 let first = text.chars().next().map_or(0, char::len_utf8);
@@ -191,7 +191,7 @@ impl<'a> Elements<'a> {
     }
 
     /// Returns the encoded size of the first element alone.
-    fn least_bytes(&self) -> Result<usize, UpdateError> {
+    fn first_element_size(&self) -> Result<usize, UpdateError> {
         match self {
             Self::Text(text) => Ok(1 + text.chars().next().map_or(0, char::len_utf8)),
             Self::Values { bytes, .. } => {
@@ -228,11 +228,11 @@ fn take_values<'a>(left: &mut u64, bytes: &mut &'a [u8], room: usize) -> Result<
         }
         (count, end) = (count + 1, cursor.position());
     }
-    Ok(take_first(left, bytes, count, end))
+    Ok(take_first_values(left, bytes, count, end))
 }
 
 /// Takes the first `count` values, which end at byte offset `end`.
-fn take_first<'a>(left: &mut u64, bytes: &mut &'a [u8], count: u64, end: usize) -> Option<Run<'a>> {
+fn take_first_values<'a>(left: &mut u64, bytes: &mut &'a [u8], count: u64, end: usize) -> Option<Run<'a>> {
     if count == 0 {
         return None;
     }

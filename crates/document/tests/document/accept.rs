@@ -44,8 +44,9 @@ impl Editor {
 
     fn hear(&mut self, update: &Bytes) {
         self.pending.push(update.clone());
-        let fits =
-            |author: &Author, update: &Bytes| validate(update).expect("valid").fit_to(&author.clocks()) != Fit::Gap;
+        let fits = |author: &Author, update: &Bytes| {
+            validate(update).expect("valid").compare_with_state_vector(&author.clocks()) != Fit::Gap
+        };
         while let Some(at) = self.pending.iter().position(|update| fits(&self.author, update)) {
             self.author.apply(&self.pending.remove(at));
         }

@@ -196,7 +196,7 @@ pub struct Server {
 
 impl Server {
     pub fn fit(&self, update: &UpdateClocks) -> Fit {
-        update.fit_to(&self.clocks)
+        update.compare_with_state_vector(&self.clocks)
     }
 
     pub fn keep(&mut self, update: Bytes, clocks: &UpdateClocks) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_document::{
     DocumentError, MAX_NESTED_TYPES, MAX_REPLICA_NESTING, Replica, ReplicaError, UpdateError, admit, compact, to_json,
-    with_stack,
+    with_large_stack,
 };
 use conclave_types::{Clocks, YjsClient};
 
@@ -37,7 +37,7 @@ pub fn nested(from: u64, count: u64) -> Bytes {
     Bytes::from(update)
 }
 
-fn delete_all(clocks: u64) -> Bytes {
+fn update_deleting_all_clocks(clocks: u64) -> Bytes {
     let mut update = vec![0, 1, 1, 1, 0];
     number(clocks, &mut update);
     Bytes::from(update)
@@ -65,7 +65,7 @@ fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), DEEPEST);
         // Deleting the nested types repairs the document.
-        let base = compact(Some(&base), &[delete_all(100_000)], &clocks).expect("compacts");
+        let base = compact(Some(&base), &[update_deleting_all_clocks(100_000)], &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
         assert!(base.len() < 100, "{} bytes", base.len());
         let mut replica = Replica::new(YjsClient(2));
@@ -77,7 +77,7 @@ fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
 
 /// Returns the array nesting depth of the document's JSON. Printing and dropping that JSON needs a large stack.
 fn depth(base: Option<&[u8]>, tail: &[Bytes]) -> usize {
-    with_stack(|| {
+    with_large_stack(|| {
         let json = to_json(base, tail).expect("shows").to_string();
         json.bytes().filter(|byte| *byte == b'[').count()
     })
@@ -98,7 +98,7 @@ fn a_thread_of_300_replies_is_read_edited_and_deleted_on_a_small_stack() {
         let clocks = Clocks::from([(CLIENT, 300)]);
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), 301, "with the root type");
-        tail.push(delete_all(300));
+        tail.push(update_deleting_all_clocks(300));
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
     });

@@ -182,7 +182,7 @@ proptest! {
         let mut random = Random::new(seed ^ 0x7a);
         for _ in 0..200 {
             let tampered = if random.below(2) == 0 { authors[0].encode() } else { authors[1].edit(&mut random) };
-            in_order(&mutate(&tampered, &mut random), max);
+            assert_parts_valid_and_causally_ordered(&mutate(&tampered, &mut random), max);
         }
     }
 }
@@ -195,7 +195,7 @@ proptest! {
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
         max in 0_usize..48,
     ) {
-        in_order(&Bytes::from(bytes), max);
+        assert_parts_valid_and_causally_ordered(&Bytes::from(bytes), max);
     }
 }
 
@@ -203,7 +203,7 @@ proptest! {
 /// - each part is valid;
 /// - each part depends only on earlier parts or on the dependencies of `update`;
 /// - the parts together add the same clocks as `update`.
-fn in_order(update: &Bytes, max: usize) {
+fn assert_parts_valid_and_causally_ordered(update: &Bytes, max: usize) {
     let whole = validate(update);
     let parts = match split(update, max) {
         Ok(parts) => parts,

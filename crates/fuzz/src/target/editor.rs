@@ -108,7 +108,7 @@ impl Play {
         let editor = Editor::open(options, &mut out);
         let room = Room::default();
         let mut play = Self { dialect, editor, room, closed: false, sent: 0, durable: 0, refused: 0, is_asked: false };
-        play.carry_out(out);
+        play.deliver_editor_outputs(out);
         play
     }
 
@@ -135,7 +135,7 @@ impl Play {
             10 => (0..=number).for_each(|_| self.answer_push(0)),
             11 => self.live(rest),
             12 => self.answer_push(usize::from(number)),
-            13 => self.answer_other(usize::from(number)),
+            13 => self.answer_non_durable_request(usize::from(number)),
             14 => {
                 let part = DocumentUpdate {
                     update: Bytes::copy_from_slice(rest),
@@ -185,8 +185,8 @@ impl Play {
         answer.into_iter().for_each(|frame| self.take(frame));
     }
 
-    fn answer_other(&mut self, how: usize) {
-        let answer = self.room.answer_other(how);
+    fn answer_non_durable_request(&mut self, how: usize) {
+        let answer = self.room.answer_non_durable_request(how);
         answer.into_iter().for_each(|frame| self.take(frame));
     }
 
@@ -221,10 +221,10 @@ impl Play {
         let mut out = Outputs::default();
         act(&mut self.editor, &mut out);
         self.editor.settle(&mut out);
-        self.carry_out(out);
+        self.deliver_editor_outputs(out);
     }
 
-    fn carry_out(&mut self, out: Outputs) {
+    fn deliver_editor_outputs(&mut self, out: Outputs) {
         out.to_room.into_iter().for_each(|frame| self.room.take(frame));
         let [durable, refused] = [true, false].map(|durable| self.dialect.sync_status(durable));
         for message in out.to_editor {
@@ -249,10 +249,10 @@ impl Play {
             if self.closed {
                 return;
             }
-            if self.room.owes_push() {
+            if self.room.has_unanswered_push() {
                 self.answer_push(0);
-            } else if self.room.owes_other() {
-                self.answer_other(0);
+            } else if self.room.has_unanswered_non_durable_request() {
+                self.answer_non_durable_request(0);
             } else if self.is_asked {
                 assert!(self.editor.is_ready(), "nothing is under way, and the editor may not answer");
                 self.hear(Message::SyncStep2(&[0, 0]));

@@ -64,8 +64,8 @@ impl Target for Frames {
     fn run(&self, input: &Input) -> Outcome {
         let frame = input.first();
         let credit = input.parts.get(1).map_or(&[][..], |part| part);
-        let client = check_client(frame);
-        let server = check_server(frame);
+        let client = check_client_frame_parsing(frame);
+        let server = check_server_frame_parsing(frame);
         if let (Ok(peeked), Ok(decoded)) = (peek_field_1(frame), v1::GetRoomRequest::decode(frame)) {
             assert_eq!(peeked.unwrap_or_default(), decoded.name, "another resource");
         }
@@ -77,7 +77,7 @@ impl Target for Frames {
     }
 }
 
-fn check_client(frame: &[u8]) -> bool {
+fn check_client_frame_parsing(frame: &[u8]) -> bool {
     let (Ok(peeked), decoded) = (ClientEnvelope::peek(frame), v1::ClientFrame::decode(frame)) else { return false };
     let Ok(decoded) = decoded else { return true };
     let numbers = [decoded.sequence, decoded.acknowledged, decoded.subscription];
@@ -89,7 +89,7 @@ fn check_client(frame: &[u8]) -> bool {
     true
 }
 
-fn check_server(frame: &[u8]) -> bool {
+fn check_server_frame_parsing(frame: &[u8]) -> bool {
     let (Ok(peeked), decoded) = (ServerEnvelope::peek(frame), v1::ServerFrame::decode(frame)) else { return false };
     let Ok(decoded) = decoded else { return true };
     let numbers = [decoded.reply_to, decoded.revision, decoded.subscription];

@@ -17,7 +17,7 @@ pub struct Held {
 
 impl Held {
     pub fn fit(&self, update: &UpdateClocks) -> Fit {
-        update.fit_to(&self.clocks)
+        update.compare_with_state_vector(&self.clocks)
     }
 
     pub fn keep(&mut self, update: Bytes, clocks: &UpdateClocks) {
@@ -33,7 +33,7 @@ impl Held {
             Ok(base) => base,
             Err(CompactionError::Different) => {
                 to_json(None, &self.log).expect("what can be read is shown");
-                self.check_followed();
+                self.check_client_applies_updates_one_by_one();
                 return Err(CompactionError::Different);
             }
             Err(
@@ -47,8 +47,8 @@ impl Held {
         to_json(Some(&base), &[]).expect("a compacted document is shown");
         self.check_encoded(&base);
         self.check_diffs(&base);
-        self.check_taken(&base);
-        self.check_followed();
+        self.check_client_applies_whole_document(&base);
+        self.check_client_applies_updates_one_by_one();
         for max_bytes in [24, base.len() / 3] {
             self.check_parts(&base, max_bytes);
         }
@@ -82,7 +82,7 @@ impl Held {
     }
 
     /// Checks that a client can apply the whole document, unless its types are nested too deeply for a replica.
-    fn check_taken(&self, base: &[u8]) {
+    fn check_client_applies_whole_document(&self, base: &[u8]) {
         let mut taken = Replica::new(YjsClient(u64::from(u32::MAX)));
         match taken.apply(base) {
             Err(ReplicaError::Document(DocumentError::Invalid(UpdateError::TypeNesting { .. }))) => {}
@@ -95,7 +95,7 @@ impl Held {
 
     /// Checks the document of a client that applies the updates one by one. Skips the check if the client cannot apply
     /// an update. That can happen because the client keeps deleted content that the server has garbage-collected.
-    fn check_followed(&self) {
+    fn check_client_applies_updates_one_by_one(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
             self.check_replica(&followed);

@@ -118,13 +118,13 @@ fn remember(parts: &[Bytes]) {
     let (mut heard, mut shown) = (RemoteStates::default(), LocalStates::default());
     for (source, part) in (0..SOURCES).cycle().zip(parts) {
         if let Some(told) = heard.hear(source, part) {
-            assert!(can_be_read(&told), "an editor is told what is no awareness");
+            assert!(is_decodable_awareness(&told), "an editor is told what is no awareness");
         }
         if shown.take(part, &heard) == Ok(true) {
             let payload = shown.payload();
-            assert!(payload.is_empty() || can_be_read(&payload), "the room is told what is no awareness");
+            assert!(payload.is_empty() || is_decodable_awareness(&payload), "the room is told what is no awareness");
         }
-        assert!(can_be_read(&heard.all()), "who asks is told what is no awareness");
+        assert!(is_decodable_awareness(&heard.all()), "who asks is told what is no awareness");
     }
     (0..SOURCES).for_each(|source| drop(heard.hear(source, &[])));
     assert_eq!(awareness::decode(&heard.all()), Ok(vec![]), "somebody stays who has gone");
@@ -132,7 +132,7 @@ fn remember(parts: &[Bytes]) {
 
 /// True if the awareness update decodes. An update with too many entries also passes, up to a bound, because it may
 /// combine the entries of several editors.
-fn can_be_read(update: &[u8]) -> bool {
+fn is_decodable_awareness(update: &[u8]) -> bool {
     match awareness::decode(update) {
         Ok(_) => true,
         Err(MessageError::Entries(count)) => count <= (SOURCES + 1) * MAX_ENTRIES,

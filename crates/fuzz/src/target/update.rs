@@ -48,7 +48,10 @@ impl Target for Updates {
         let clocks = match admit(&update) {
             Ok(clocks) => clocks,
             Err(error) => {
-                assert!(validated.is_err() || is_of_yrs(&error), "{error} is said by admission alone");
+                assert!(
+                    validated.is_err() || is_undetectable_by_validate(&error),
+                    "{error} is said by admission alone"
+                );
                 return Outcome::Refused;
             }
         };
@@ -71,7 +74,7 @@ impl Target for Updates {
 }
 
 /// True for errors that [`validate`] does not check for.
-fn is_of_yrs(error: &UpdateError) -> bool {
+fn is_undetectable_by_validate(error: &UpdateError) -> bool {
     matches!(error, UpdateError::Unreadable(_) | UpdateError::Inapplicable(_) | UpdateError::TypeNesting { .. })
 }
 
@@ -82,7 +85,7 @@ fn check_split(update: &Bytes, whole: &UpdateClocks, max_bytes: usize) {
         Err(UpdateError::TooLarge { bytes, limit }) => return assert!(limit == max_bytes && bytes > max_bytes),
         Err(error) => panic!("what is admitted is not split: {error}"),
     };
-    let mut held = Held { log: Vec::new(), clocks: built_on(whole) };
+    let mut held = Held { log: Vec::new(), clocks: required_state_vector(whole) };
     for part in parts {
         let clocks = validate(&part).unwrap_or_else(|error| panic!("a part is not valid: {error}"));
         assert!(part.len() <= max_bytes, "a part is too large");
@@ -94,7 +97,7 @@ fn check_split(update: &Bytes, whole: &UpdateClocks, max_bytes: usize) {
     }
 }
 
-fn built_on(clocks: &UpdateClocks) -> Clocks {
+fn required_state_vector(clocks: &UpdateClocks) -> Clocks {
     let before = clocks.added.iter().map(|added| (added.client, added.from));
     let mut known = Clocks::new();
     for (client, clock) in before.chain(clocks.required.iter().map(|required| (required.client, required.clock))) {
@@ -108,7 +111,7 @@ fn built_on(clocks: &UpdateClocks) -> Clocks {
 /// Builds a document that contains every element which an update depends on. Each client's clocks are filled with
 /// sibling arrays first, and then with deleted elements. Returns `None` if the document would be too large.
 fn ground(clocks: &UpdateClocks) -> Option<Held> {
-    let known = built_on(clocks);
+    let known = required_state_vector(clocks);
     if known.is_empty() {
         return Some(Held::default());
     }
@@ -123,11 +126,11 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
         put_number(&mut bytes, client.0);
         bytes.push(0);
         for clock in 0..types {
-            put_beside(&mut bytes, 7, client.0, clock);
+            put_element_after_previous(&mut bytes, 7, client.0, clock);
             bytes.push(0);
         }
         if types < *end {
-            put_beside(&mut bytes, 1, client.0, types);
+            put_element_after_previous(&mut bytes, 1, client.0, types);
             put_number(&mut bytes, end - types);
         }
     }
@@ -139,7 +142,7 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
 }
 
 /// Writes an element's type and position: the first goes into a root type, each later one after its predecessor.
-fn put_beside(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
+fn put_element_after_previous(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
     match clock.checked_sub(1) {
         None => bytes.extend([kind, 1, 1, b't']),
         Some(left) => {

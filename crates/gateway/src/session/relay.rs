@@ -68,7 +68,7 @@ impl<'a> Relay<'a> {
         let resumed = session.active_requests.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
         let frames = stands.chain(session.ledger.unanswered()).chain(&resumed.credit);
-        let (to_host, ended) = (parts_of(frames), resumed.ended);
+        let (to_host, ended) = (batch_frames_for_resend(frames), resumed.ended);
         Relay { client, session, host, to_host, ended, to_client: VecDeque::new(), leave: None }
     }
 
@@ -81,7 +81,7 @@ impl<'a> Relay<'a> {
     }
 
     async fn relay(&mut self, router: &Router, shard: ShardId) -> Result<std::convert::Infallible, Stopped> {
-        let mut led_elsewhere = pin!(router.led_elsewhere(shard, self.host.host.node));
+        let mut led_elsewhere = pin!(router.wait_for_other_leader(shard, self.host.host.node));
         let first = std::mem::take(&mut self.host.first);
         self.take_from_host(first)?;
         self.to_client.extend(std::mem::take(&mut self.ended));
@@ -136,7 +136,7 @@ impl<'a> Relay<'a> {
 
     fn read_host(&mut self, read: Read) -> Result<(), Stopped> {
         match read {
-            Read::Data(bytes) => match self.host.deframer.push_apart(bytes) {
+            Read::Data(bytes) => match self.host.deframer.push_without_copying(bytes) {
                 Ok(runs) => runs.into_iter().try_for_each(|run| self.take_from_host(run)),
                 Err(_) => Err(self.lost(Failed::cut())),
             },
@@ -161,7 +161,7 @@ impl<'a> Relay<'a> {
     /// failover.
     fn take_from_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_in.add(run.messages().count() as u64);
-        let run = if self.session.levels.is_upgrading() { self.refuse_unavailable(run) } else { run };
+        let run = if self.session.levels.is_upgrading() { self.reject_unsupported_methods(run) } else { run };
         for message in run.messages() {
             let envelope = ClientEnvelope::peek(run.payload(message.clone()))
                 .map_err(|error| Stopped::End(End::Status(ApiError::from(error).into())))?;
@@ -182,7 +182,7 @@ impl<'a> Relay<'a> {
     }
 
     /// Answers frames of methods that the cluster does not serve yet, and returns the other frames.
-    fn refuse_unavailable(&mut self, run: Run) -> Run {
+    fn reject_unsupported_methods(&mut self, run: Run) -> Run {
         run.filter(|frame| {
             let Ok(ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) = ClientEnvelope::peek(frame)
             else {
@@ -253,7 +253,7 @@ impl<'a> Relay<'a> {
                 Ok(true)
             }
             Some(Body { field: body::GO_AWAY, message }) => {
-                self.leave = Some(gone_away(message));
+                self.leave = Some(failure_from_go_away(message));
                 Ok(false)
             }
             _ => Ok(true),
@@ -262,7 +262,7 @@ impl<'a> Relay<'a> {
 }
 
 /// Converts a host's GoAway into the failure of a stream that the host ended with DRAINING.
-fn gone_away(message: &[u8]) -> Failed {
+fn failure_from_go_away(message: &[u8]) -> Failed {
     let status = Status::from(ApiError::draining());
     let wait = GoAway::decode(message).ok().and_then(|farewell| farewell.reconnect_after);
     let retry_after = wait.and_then(|wait| wait.try_into().ok());
@@ -279,7 +279,7 @@ async fn reserve(sender: Option<&mpsc::Sender<Part>>) -> Option<mpsc::Permit<'_,
     sender?.reserve().await.ok()
 }
 
-fn parts_of<'a>(frames: impl Iterator<Item = &'a Bytes>) -> VecDeque<Bytes> {
+fn batch_frames_for_resend<'a>(frames: impl Iterator<Item = &'a Bytes>) -> VecDeque<Bytes> {
     let mut parts = VecDeque::new();
     let mut part = BytesMut::new();
     for frame in frames {

@@ -191,7 +191,7 @@ pub mod tests {
     use std::future::pending;
     use std::sync::Arc;
 
-    use conclave_auth::{Claims, OpenRooms, Rights, Role};
+    use conclave_auth::{AccessibleRooms, Claims, Rights, Role};
     use conclave_proto::v1::{Live, ServerFrame, client_frame, server_frame};
     use conclave_types::Timestamp;
     use tokio::sync::{Semaphore, oneshot, watch};
@@ -241,7 +241,7 @@ pub mod tests {
             project: "demo".parse().unwrap(),
             participant: "ada".parse().unwrap(),
             role: Role::User,
-            rooms: OpenRooms::All,
+            rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(1 << 40),
         };

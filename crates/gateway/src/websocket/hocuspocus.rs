@@ -162,7 +162,7 @@ impl Serving<'_> {
             }
             (None, Message::SyncStep1(_)) => {
                 let is_without_token = self.provider == Provider::Unversioned && !self.unopened.contains_key(name);
-                self.keep_unopened(name, &bytes);
+                self.keep_sync_step_1_of_unopened_document(name, &bytes);
                 if is_without_token {
                     // A provider of version 2 that has no token sends no token message. Send it a denial, because it
                     // would otherwise wait forever.
@@ -200,7 +200,7 @@ impl Serving<'_> {
             (Ok(_), Some(_)) => Err(Some(Close::new(Close::UNAUTHENTICATED, "a newer token allows something else"))),
             (Err(close), None) => {
                 if !self.unopened.contains_key(name) {
-                    self.keep_unopened(name, &[]);
+                    self.keep_sync_step_1_of_unopened_document(name, &[]);
                 }
                 self.write(vec![dialect.denied(&close.reason)]).await
             }
@@ -210,7 +210,7 @@ impl Serving<'_> {
         }
     }
 
-    fn keep_unopened(&mut self, name: &str, said: &[u8]) {
+    fn keep_sync_step_1_of_unopened_document(&mut self, name: &str, said: &[u8]) {
         self.unopened.remove(name);
         let kept: usize = self.unopened.values().map(Bytes::len).sum();
         if self.unopened.len() < MAX_DOCUMENTS && kept + said.len() <= MAX_UNOPENED_BYTES {

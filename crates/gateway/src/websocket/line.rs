@@ -28,7 +28,7 @@ impl Line {
     }
 
     /// Retries `attempt` until it no longer returns `WouldBlock`. Cancel-safe if `attempt` is.
-    pub async fn until_done<T>(
+    pub async fn retry_while_would_block<T>(
         &mut self,
         mut attempt: impl FnMut(&mut Now<'_, '_>) -> Result<T, Error>,
     ) -> Result<T, Error> {

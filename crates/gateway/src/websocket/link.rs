@@ -89,7 +89,7 @@ impl Link {
 
     fn frames(&mut self, bytes: Bytes) -> Result<Vec<ServerFrame>, Status> {
         let garbled = |_| Status::from(ApiError::internal("a frame of the session"));
-        let runs = self.deframer.push_apart(bytes).map_err(|error| garbled(error.to_string()))?;
+        let runs = self.deframer.push_without_copying(bytes).map_err(|error| garbled(error.to_string()))?;
         let mut frames = Vec::new();
         for run in runs {
             decode(run, &mut frames).map_err(|error| garbled(error.to_string()))?;

@@ -68,7 +68,7 @@ impl Socket {
     /// Reads the next message. Cancel-safe: dropping the future loses no message.
     pub async fn read(&mut self) -> ReadResult {
         loop {
-            return match self.line.until_done(|now| self.frames.read(now)).await {
+            return match self.line.retry_while_would_block(|now| self.frames.read(now)).await {
                 Ok(Message::Binary(bytes)) => ReadResult::Message(bytes),
                 // Keep reading after a close frame, which makes the library answer it.
                 Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_) | Message::Close(_)) => continue,
@@ -127,7 +127,7 @@ impl Socket {
                 // Unread input would trigger a TCP reset, which could overtake the close frame.
                 self.line.drain().await;
             } else {
-                while self.line.until_done(|now| self.frames.read(now)).await.is_ok() {}
+                while self.line.retry_while_would_block(|now| self.frames.read(now)).await.is_ok() {}
             }
             Ok::<_, Gone>(())
         };
@@ -138,7 +138,7 @@ impl Socket {
     /// Buffers a message for sending. If the write buffer is full, waits for it to be flushed.
     async fn put(&mut self, message: Message) -> Result<(), Gone> {
         let mut message = Some(message);
-        let putting = self.line.until_done(|now| match message.take() {
+        let putting = self.line.retry_while_would_block(|now| match message.take() {
             // The library buffers the message even if it returns `WouldBlock`.
             Some(message) => self.frames.write(now, message),
             None => self.frames.flush(now),
@@ -147,7 +147,7 @@ impl Socket {
     }
 
     async fn flush(&mut self) -> Result<(), Gone> {
-        self.line.until_done(|now| self.frames.flush(now)).await.map_err(|_| Gone)
+        self.line.retry_while_would_block(|now| self.frames.flush(now)).await.map_err(|_| Gone)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use conclave_auth::{OpenRooms, Rights, Role, TokenSpec, mint};
+use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec, mint};
 use conclave_cluster::{
     ClusterTable, KeyId, LeaderHint, LeaderHints, Node, NodeState, Replica, Secret, Shard, ShardState, TableRevision,
     TokenKey,
@@ -51,13 +51,13 @@ impl Front {
     /// Starts a gateway for the hosts at these addresses. Each host holds every shard, and the first is the preferred
     /// leader.
     pub async fn start(hosts: Vec<String>, options: GatewayOptions) -> Front {
-        let front = Front::start_unanswered(hosts, options).await;
+        let front = Front::start_without_cluster_table(hosts, options).await;
         front.answer();
         front
     }
 
     /// Starts a gateway that has not received the cluster table yet.
-    pub async fn start_unanswered(hosts: Vec<String>, options: GatewayOptions) -> Front {
+    pub async fn start_without_cluster_table(hosts: Vec<String>, options: GatewayOptions) -> Front {
         let (table, watched) = watch::channel(None);
         let (leaders, hints) = watch::channel(Arc::default());
         let clock = Arc::new(SystemClock(Instant::now()));
@@ -129,7 +129,7 @@ pub fn signed(secret: u8, lifetime: Duration) -> String {
     let project = "demo".parse().unwrap();
     let key = conclave_auth::TokenKey { kid: "first".to_owned(), project, secret: Arc::from([secret; 32]) };
     let participant = "ada".parse().unwrap();
-    let (rooms, rights) = (OpenRooms::All, Rights::admin());
+    let (rooms, rights) = (AccessibleRooms::All, Rights::admin());
     let spec = TokenSpec { participant, role: Role::User, rooms, rights, lifetime };
     // Backdate the token by ten seconds, so that a token with a short lifetime is already expired.
     let signed_at = Timestamp(SystemClock(Instant::now()).wall().0 - 10_000);

@@ -21,7 +21,7 @@ async fn next(statuses: &mut Streaming<HealthCheckResponse>) -> ServingStatus {
 
 #[tokio::test]
 async fn gateway_is_live_at_once_and_ready_after_getting_the_cluster_table() {
-    let front = Front::start_unanswered(Vec::new(), GatewayOptions::default()).await;
+    let front = Front::start_without_cluster_table(Vec::new(), GatewayOptions::default()).await;
     let mut health = HealthClient::new(front.channel().await);
     assert_eq!(next(&mut watch(&mut health, "live").await).await, ServingStatus::Serving);
     let mut ready = watch(&mut health, "").await;

@@ -10,7 +10,7 @@ use crate::in_time;
 use crate::scripted::ScriptedHost;
 
 /// Calls ReceiveItems with a request id, drops the host's first response, and returns the client's result.
-async fn after_a_loss(take: bool) -> Result<u64, Option<ErrorReason>> {
+async fn receive_with_first_response_lost(take: bool) -> Result<u64, Option<ErrorReason>> {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let mut queues = QueueServiceClient::new(front.channel().await);
@@ -35,6 +35,10 @@ async fn after_a_loss(take: bool) -> Result<u64, Option<ErrorReason>> {
 
 #[tokio::test]
 async fn at_most_once_receive_is_not_retried_after_a_lost_response() {
-    assert_eq!(after_a_loss(false).await, Ok(7), "the leases are still there");
-    assert_eq!(after_a_loss(true).await, Err(Some(ErrorReason::OutcomeUnknown)), "a second batch would be taken");
+    assert_eq!(receive_with_first_response_lost(false).await, Ok(7), "the leases are still there");
+    assert_eq!(
+        receive_with_first_response_lost(true).await,
+        Err(Some(ErrorReason::OutcomeUnknown)),
+        "a second batch would be taken"
+    );
 }

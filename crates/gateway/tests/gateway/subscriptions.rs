@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_gateway::GatewayOptions;
 use conclave_proto::events::EventBatch;
-use conclave_proto::status::{ApiError, frame_status};
+use conclave_proto::status::{ApiError, to_session_frame_status};
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body as Said;
 use conclave_proto::v1::{
@@ -89,11 +89,11 @@ fn asking(sequence: u64, subscription: u64, asked: Asked) -> ClientFrame {
     ClientFrame { sequence, subscription, acknowledged: 0, body: Some(asked) }
 }
 
-fn to_messages(after_revision: u64) -> Subscribe {
+fn messages_subscription(after_revision: u64) -> Subscribe {
     Subscribe { resource: "rooms/lab/messages".to_owned(), after_revision, ..Default::default() }
 }
 
-fn to_document(after_revision: u64) -> Subscribe {
+fn document_subscription(after_revision: u64) -> Subscribe {
     Subscribe {
         resource: "rooms/lab/documents/notes".to_owned(),
         after_revision,
@@ -103,7 +103,7 @@ fn to_document(after_revision: u64) -> Subscribe {
     }
 }
 
-fn to_queue(after_revision: u64, credit: u32) -> Subscribe {
+fn queue_subscription(after_revision: u64, credit: u32) -> Subscribe {
     let (resource, consumer) = ("rooms/lab/queues/jobs".to_owned(), "worker".to_owned());
     Subscribe { resource, consumer, after_revision, window: 2, credit, ..Default::default() }
 }
@@ -129,7 +129,7 @@ fn live(subscription: u64, revision: u64) -> ServerFrame {
 }
 
 fn failed(reply_to: u64, subscription: u64, reason: ErrorReason) -> ServerFrame {
-    let status = frame_status(&Status::from(ApiError::new(reason, "no")));
+    let status = to_session_frame_status(&Status::from(ApiError::new(reason, "no")));
     ServerFrame { reply_to, revision: 0, subscription, body: Some(Said::Status(status)) }
 }
 
@@ -138,9 +138,9 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     let mut fixture = Fixture::set().await;
     let attached = || Said::AttachParticipant(Box::default());
     fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached()).await;
-    fixture.subscribe(2, 1, to_messages(0)).await;
-    fixture.subscribe(3, 2, to_document(4)).await;
-    fixture.subscribe(4, 3, to_messages(5)).await;
+    fixture.subscribe(2, 1, messages_subscription(0)).await;
+    fixture.subscribe(3, 2, document_subscription(4)).await;
+    fixture.subscribe(4, 3, messages_subscription(5)).await;
     fixture.exchange(5, 0, Asked::AttachParticipant(participant("editor")), attached()).await;
     fixture.say(live(1, 6)).await;
     fixture.say(events(1, 8)).await;
@@ -148,7 +148,7 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     fixture.ask(0, 3, Asked::Unsubscribe(Unsubscribe {})).await;
     fixture.say(events(3, 9)).await;
     fixture.ask(7, 0, Asked::SendItems(send("owed"))).await;
-    fixture.ask(8, 4, Asked::Subscribe(to_messages(2))).await;
+    fixture.ask(8, 4, Asked::Subscribe(messages_subscription(2))).await;
     fixture.ask(9, 0, Asked::AttachParticipant(participant("owner"))).await;
     // A partly received frame of events does not count as delivered.
     let cut_short = framed(&events(2, 20));
@@ -156,10 +156,10 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
 
     fixture.change_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("editor"))));
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_messages(8))));
-    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_document(4))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(messages_subscription(8))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(document_subscription(4))));
     assert_eq!(fixture.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
-    assert_eq!(fixture.read().await, asking(8, 4, Asked::Subscribe(to_messages(2))));
+    assert_eq!(fixture.read().await, asking(8, 4, Asked::Subscribe(messages_subscription(2))));
     assert_eq!(fixture.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
     // Send a new request. It must be the next frame that the host reads, which shows that nothing else was resent and
     // that the gateway reads from the client again.
@@ -170,42 +170,42 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
 #[tokio::test]
 async fn unsubscribe_before_the_reply_is_resent_to_the_next_leader() {
     let mut fixture = Fixture::set().await;
-    fixture.ask(1, 1, Asked::Subscribe(to_messages(0))).await;
+    fixture.ask(1, 1, Asked::Subscribe(messages_subscription(0))).await;
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
-    fixture.ask(2, 1, Asked::Subscribe(to_document(0))).await;
+    fixture.ask(2, 1, Asked::Subscribe(document_subscription(0))).await;
     fixture.change_host(1).await;
-    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(to_messages(0))));
+    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(messages_subscription(0))));
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Unsubscribe(Unsubscribe {})));
-    assert_eq!(fixture.read().await, asking(2, 1, Asked::Subscribe(to_document(0))));
+    assert_eq!(fixture.read().await, asking(2, 1, Asked::Subscribe(document_subscription(0))));
     for (sequence, revision) in [(1, 5), (2, 6)] {
         let body = Some(Said::Subscribed(Subscribed {}));
         fixture.say(ServerFrame { reply_to: sequence, subscription: 1, revision: 0, body }).await;
         fixture.say(events(1, revision)).await;
     }
     fixture.change_host(2).await;
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(6))));
 }
 
 #[tokio::test]
 async fn subscription_restored_by_the_client_survives_failover() {
     let mut fixture = Fixture::set().await;
     fixture.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
-    fixture.ask(0, 1, Asked::Subscribe(to_document(4))).await;
+    fixture.ask(0, 1, Asked::Subscribe(document_subscription(4))).await;
     fixture.say(live(1, 6)).await;
     fixture.change_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(6))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(6))));
 }
 
 #[tokio::test]
 async fn subscription_survives_repeated_failovers() {
     let mut fixture = Fixture::set().await;
-    fixture.subscribe(1, 1, to_document(0)).await;
+    fixture.subscribe(1, 1, document_subscription(0)).await;
     for (change, host) in [1, 2, 0, 1].into_iter().enumerate() {
         let revision = 10 * (change as u64 + 1);
         fixture.say(events(1, revision)).await;
         fixture.change_host(host).await;
-        assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_document(revision))));
+        assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(revision))));
         fixture.say(live(1, revision)).await;
     }
 }
@@ -213,8 +213,8 @@ async fn subscription_survives_repeated_failovers() {
 #[tokio::test]
 async fn subscription_credit_survives_repeated_failovers() {
     let mut fixture = Fixture::set().await;
-    fixture.subscribe(1, 1, to_queue(0, 0)).await;
-    fixture.subscribe(2, 2, to_queue(0, 4)).await;
+    fixture.subscribe(1, 1, queue_subscription(0, 0)).await;
+    fixture.subscribe(2, 2, queue_subscription(0, 4)).await;
     fixture.ask(0, 1, credit(5)).await;
     fixture.ask(0, 1, credit(2)).await;
     fixture.ask(0, 2, credit(1)).await;
@@ -224,36 +224,36 @@ async fn subscription_credit_survives_repeated_failovers() {
     fixture.ask(0, 0, credit(9)).await;
     fixture.say(events(1, 8)).await;
     fixture.change_host(1).await;
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 7))));
-    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, 5))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 7))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, 5))));
     // Grant more credit before the new host has sent anything for these subscriptions. It must survive a second
     // failover too.
     fixture.ask(0, 1, credit(3)).await;
     fixture.ask(0, 2, credit(u32::MAX)).await;
     fixture.change_host(2).await;
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(8, 10))));
-    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_queue(0, u32::MAX))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 10))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, u32::MAX))));
     // A restarted subscription has only the credit granted after the restart.
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
-    fixture.subscribe(3, 1, to_queue(0, 0)).await;
+    fixture.subscribe(3, 1, queue_subscription(0, 0)).await;
     fixture.ask(0, 1, credit(1)).await;
     fixture.change_host(0).await;
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 1))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(0, 1))));
 }
 
 #[tokio::test]
 async fn credit_for_an_unanswered_subscribe_is_resent_after_it() {
     let mut fixture = Fixture::set().await;
-    fixture.ask(1, 1, Asked::Subscribe(to_queue(0, 0))).await;
+    fixture.ask(1, 1, Asked::Subscribe(queue_subscription(0, 0))).await;
     fixture.ask(0, 1, credit(5)).await;
     fixture.ask(0, 1, credit(2)).await;
     fixture.change_host(1).await;
-    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(to_queue(0, 0))));
+    assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(queue_subscription(0, 0))));
     assert_eq!(fixture.read().await, asking(0, 1, credit(7)));
     let body = Some(Said::Subscribed(Subscribed {}));
     fixture.say(ServerFrame { reply_to: 1, subscription: 1, revision: 0, body }).await;
     fixture.change_host(2).await;
-    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(to_queue(0, 7))));
+    assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(0, 7))));
     fixture.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 2, "and no credit twice");
 }
@@ -261,9 +261,9 @@ async fn credit_for_an_unanswered_subscribe_is_resent_after_it() {
 #[tokio::test]
 async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
     let mut fixture = Fixture::set().await;
-    fixture.subscribe(1, 1, to_document(0)).await;
-    fixture.subscribe(2, 2, to_messages(0)).await;
-    fixture.ask(3, 3, Asked::Subscribe(to_document(0))).await;
+    fixture.subscribe(1, 1, document_subscription(0)).await;
+    fixture.subscribe(2, 2, messages_subscription(0)).await;
+    fixture.ask(3, 3, Asked::Subscribe(document_subscription(0))).await;
     fixture.say(failed(3, 3, ErrorReason::DocumentNotFound)).await;
     let attached = Said::AttachParticipant(Box::default());
     fixture.exchange(4, 0, Asked::AttachParticipant(participant("guest")), attached).await;
@@ -271,7 +271,7 @@ async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
     fixture.say(failed(0, 1, ErrorReason::DocumentNotFound)).await;
     fixture.ask(5, 0, Asked::DetachParticipant(DetachParticipantRequest::default())).await;
     fixture.change_host(1).await;
-    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(to_messages(0))));
+    assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(messages_subscription(0))));
     assert_eq!(fixture.read().await.sequence, 5, "the reply to it did not come");
     let detached = Some(Said::DetachParticipant(DetachParticipantResponse {}));
     fixture.say(ServerFrame { reply_to: 5, body: detached, ..Default::default() }).await;
@@ -303,7 +303,7 @@ async fn subscription_too_large_to_retain_is_reported_as_ended_on_failover() {
     let mut fixture = Fixture::set().await;
     let large = |subscription: u64| {
         let state_vector = Bytes::from(vec![subscription as u8; LARGE_BYTES]);
-        Subscribe { state_vector, ..to_document(0) }
+        Subscribe { state_vector, ..document_subscription(0) }
     };
     for number in 1..=3 {
         fixture.subscribe(number, number, large(number)).await;

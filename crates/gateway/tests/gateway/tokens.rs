@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use conclave_auth::{OpenRooms, Rights, Role, TokenKey, TokenSpec, mint};
+use conclave_auth::{AccessibleRooms, Rights, Role, TokenKey, TokenSpec, mint};
 use conclave_gateway::{GatewayOptions, RESUME_TOKEN_TRAILER};
 use conclave_proto::status::reason_of;
 use conclave_proto::v1::client_frame::Body as Asked;
@@ -31,9 +31,9 @@ fn longer() -> String {
 }
 
 /// Returns a token of another participant that is valid for an hour.
-fn of_another() -> String {
+fn token_of_another_participant() -> String {
     let key = TokenKey { kid: "first".to_owned(), project: "demo".parse().unwrap(), secret: [6; 32].into() };
-    let (participant, rooms, rights) = ("bob".parse().unwrap(), OpenRooms::All, Rights::admin());
+    let (participant, rooms, rights) = ("bob".parse().unwrap(), AccessibleRooms::All, Rights::admin());
     let spec = TokenSpec { participant, role: Role::User, rooms, rights, lifetime: Duration::from_secs(3_600) };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     mint(&key, &spec, Timestamp(now.as_millis() as u64))
@@ -85,16 +85,16 @@ async fn editor_socket_is_closed_when_its_token_expires() {
 }
 
 /// Opens the document `a` over Hocuspocus with this token.
-async fn with_hocuspocus(host: &mut ScriptedHost, front: &Front, token: &str) -> (Editor, Call) {
+async fn open_hocuspocus_document(host: &mut ScriptedHost, front: &Front, token: &str) -> (Editor, Call) {
     let mut editor = connect(front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::with_token(token))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
-    let call = until_opened(host).await;
+    let call = accept_session_and_wait_for_subscribe(host).await;
     (editor, call)
 }
 
 /// Accepts the editor's session and waits until it subscribes to the document.
-async fn until_opened(host: &mut ScriptedHost) -> Call {
+async fn accept_session_and_wait_for_subscribe(host: &mut ScriptedHost) -> Call {
     let mut call = welcome(host).await;
     loop {
         let frame: ClientFrame = call.read().await;
@@ -107,7 +107,7 @@ async fn until_opened(host: &mut ScriptedHost) -> Call {
 #[tokio::test]
 async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
     let (mut host, front) = fixture().await;
-    let (mut editor, _call) = with_hocuspocus(&mut host, &front, &short()).await;
+    let (mut editor, _call) = open_hocuspocus_document(&mut host, &front, &short()).await;
     assert_eq!(closed(&mut editor).await, 4401, "it looks for one only when a socket opens");
 }
 
@@ -116,16 +116,16 @@ async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
 async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &websockets::with_early_token(&short()))).await;
+    say(&mut editor, &named("a", &websockets::unversioned_token_message(&short()))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
-    let _call = until_opened(&mut host).await;
+    let _call = accept_session_and_wait_for_subscribe(&mut host).await;
     assert_eq!(closed(&mut editor).await, 4205);
 }
 
 #[tokio::test]
 async fn a_newer_token_keeps_a_document_open() {
     let (mut host, front) = fixture().await;
-    let (mut editor, mut call) = with_hocuspocus(&mut host, &front, &short()).await;
+    let (mut editor, mut call) = open_hocuspocus_document(&mut host, &front, &short()).await;
     let mut ends_later = connect(&front, &format!("/yjs/lab/notes/a?token={}", longer())).await;
     let _other_call = open(&mut host, &mut ends_later).await;
     for token in [&token(), "nonsense", &short()] {
@@ -140,8 +140,8 @@ async fn a_newer_token_keeps_a_document_open() {
 #[tokio::test]
 async fn renewed_token_with_different_claims_closes_the_socket() {
     let (mut host, front) = fixture().await;
-    let (mut editor, _call) = with_hocuspocus(&mut host, &front, &token()).await;
-    say(&mut editor, &named("a", &websockets::with_token(&of_another()))).await;
+    let (mut editor, _call) = open_hocuspocus_document(&mut host, &front, &token()).await;
+    say(&mut editor, &named("a", &websockets::with_token(&token_of_another_participant()))).await;
     assert_eq!(closed(&mut editor).await, 4401);
 }
 
@@ -152,5 +152,5 @@ async fn valid_token_after_a_rejected_token_opens_the_document() {
     say(&mut editor, &named("a", &websockets::with_token("nonsense"))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
     say(&mut editor, &named("a", &websockets::with_token(&token()))).await;
-    until_opened(&mut host).await;
+    accept_session_and_wait_for_subscribe(&mut host).await;
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use conclave_gateway::GatewayOptions;
 use conclave_proto::events::EventBatch;
-use conclave_proto::status::{ApiError, frame_status};
+use conclave_proto::status::{ApiError, to_session_frame_status};
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::server_frame::Body as Said;
@@ -109,7 +109,7 @@ async fn edit_is_pushed_to_the_host_and_a_rejection_reaches_the_editor() {
     say(&mut editor, &TYPED).await;
     let frame: ClientFrame = call.read().await;
     let invalid = ApiError::update_invalid("update", "it ends early");
-    answer(&mut call, frame.sequence, Said::Status(frame_status(&invalid.into()))).await;
+    answer(&mut call, frame.sequence, Said::Status(to_session_frame_status(&invalid.into()))).await;
     let denied = next(&mut editor).await;
     assert_eq!(denied[..2], [2, 0], "y-protocols' word for no");
     editor.close(None).await.unwrap();
@@ -233,7 +233,7 @@ async fn missing_document_and_host_errors_map_to_close_codes() {
     let frame: ClientFrame = call.read().await;
     assert!(matches!(&frame.body, Some(Asked::Subscribe(subscribe)) if subscribe.create == Some(false)), "{frame:?}");
     let missing = ApiError::document_not_found("notes/a");
-    answer(&mut call, frame.sequence, Said::Status(frame_status(&missing.into()))).await;
+    answer(&mut call, frame.sequence, Said::Status(to_session_frame_status(&missing.into()))).await;
     assert_eq!(closed(&mut editor).await, 4404);
     let mut editor = connect(&front, &path).await;
     host.call().await.end(ApiError::new(ErrorReason::RoomNotFound, "no such room").into()).await;
@@ -274,20 +274,20 @@ pub fn named(name: &str, rest: &[u8]) -> Vec<u8> {
 }
 
 /// Builds a token message as provider versions 2 and 3 send it.
-pub fn with_early_token(token: &str) -> Vec<u8> {
+pub fn unversioned_token_message(token: &str) -> Vec<u8> {
     let length = [(token.len() & 0x7f) as u8 | 0x80, (token.len() >> 7) as u8];
     [&[2, 0], &length[..], token.as_bytes()].concat()
 }
 
 /// Builds a token message as provider version 4 sends it, including the version.
 pub fn with_token(token: &str) -> Vec<u8> {
-    [&with_early_token(token)[..], &[5], b"4.8.0"].concat()
+    [&unversioned_token_message(token)[..], &[5], b"4.8.0"].concat()
 }
 
 #[tokio::test]
 async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
     let (mut host, front) = fixture().await;
-    for (token, kind) in [(with_early_token(&token()), 2), (with_token(&token()), 7)] {
+    for (token, kind) in [(unversioned_token_message(&token()), 2), (with_token(&token()), 7)] {
         let mut editor = connect(&front, "/hocuspocus/lab").await;
         say(&mut editor, &named("a", &token)).await;
         let scope = [&[2, 2, 10], &b"read-write"[..]].concat();
@@ -302,7 +302,7 @@ async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
 async fn reopened_document_resubscribes_with_its_new_state_vector() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    let token = with_early_token(&token());
+    let token = unversioned_token_message(&token());
     let mut calls = Vec::new();
     for step_1 in [&[0, 0, 1, 0][..], &[0, 0, 3, 1, 7, 9]] {
         say(&mut editor, &named("a", &token)).await;

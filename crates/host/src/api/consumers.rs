@@ -25,7 +25,7 @@ impl ConsumerService for PublicApi {
         let (room_name, queue) = QueueName::parse(&parent)?;
         let Context { shard, leading, claims, room, .. } =
             Context::locate(&self.serving, claims.into(), room_name).await?;
-        scope::queue_receive(&claims, &queue)?;
+        scope::check_may_receive_from_queue(&claims, &queue)?;
         let name = admission::consumer(&consumer, || default_consumer_name(&claims.participant, &stream))?;
         let id = ConsumerId { room, queue, participant: claims.participant.clone(), name };
         stream_events::record_disconnect(&shard, &leading, id, &stream).await?;

@@ -38,8 +38,8 @@ pub struct Frame {
 impl Context {
     /// Looks up a room. Fails if the claims do not grant access to it, or if another host leads its shard.
     pub async fn locate(serving: &Serving, claims: Arc<Claims>, room_name: RoomName) -> Result<Context, Fault> {
-        scope::in_room(&claims, &room_name)?;
-        trace::in_room(&tracing::Span::current(), room_name.as_str());
+        scope::check_room_access(&claims, &room_name)?;
+        trace::record_room(&tracing::Span::current(), room_name.as_str());
         let (shard, slot) = serving.shard_of(&claims, &room_name)?;
         let leading = shard.leading()?;
         let room = shard.find_room(slot, &claims.project, &room_name).await?;

@@ -33,7 +33,7 @@ impl Handler for v1::PushUpdateRequest {
         let is_repeated = self.create.is_none()
             && match ctx.frame {
                 Some(frame) => frame.is_repeated,
-                None => documents::was_pushed(&ctx.shard, &ctx.claims, &self.request_id, ctx.room, &path)?,
+                None => documents::is_retried_push(&ctx.shard, &ctx.claims, &self.request_id, ctx.room, &path)?,
             };
         let create = if is_repeated { Some(true) } else { self.create };
         let author = ctx.claims.participant.clone();
@@ -103,7 +103,7 @@ impl Handler for v1::CreateDocumentVersionRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        write(versions::admit_create(&ctx.shard, ctx.room, path, self)?, |_, outcome| match outcome {
+        write(versions::admit_create_version(&ctx.shard, ctx.room, path, self)?, |_, outcome| match outcome {
             Outcome::VersionCreated { revision } => Ok(v1::CreateDocumentVersionResponse { version: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -122,7 +122,7 @@ impl Handler for v1::DeleteDocumentVersionRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        write(versions::admit_delete(ctx.room, path, self.version)?, |_, outcome| match outcome {
+        write(versions::admit_delete_version(ctx.room, path, self.version)?, |_, outcome| match outcome {
             Outcome::VersionDeleted { revision } => Ok(v1::DeleteDocumentVersionResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -162,7 +162,7 @@ impl Handler for v1::RenameDocumentRequest {
     async fn admit(self, ctx: &Context, from: DocumentPath) -> Admission<Self> {
         let (room, to) = DocumentPath::parse(&self.new_name)?;
         ctx.check_room(&room)?;
-        scope::document_edit(&ctx.claims, &to)?;
+        scope::check_may_edit_document(&ctx.claims, &to)?;
         write(RenameDocument { room: ctx.room, from, to }, |_, outcome| match outcome {
             Outcome::DocumentRenamed { revision } => Ok(v1::RenameDocumentResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),

@@ -28,7 +28,7 @@ pub trait Handler: Call {
 
     /// Returns the error for an outcome that is not the expected one: a refusal, or a bug.
     fn fault(outcome: Outcome) -> Fault {
-        fault_of(&Self::METHOD, outcome)
+        fault_for_outcome(&Self::METHOD, outcome)
     }
 }
 
@@ -114,9 +114,9 @@ pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> 
     request.admit(ctx, target).await
 }
 
-pub fn fault_of(method: &Method, outcome: Outcome) -> Fault {
+pub fn fault_for_outcome(method: &Method, outcome: Outcome) -> Fault {
     match outcome {
         Outcome::Refused(refusal) => refused(refusal),
-        other => faults::other_outcome(method.name, &other),
+        other => faults::unexpected_outcome(method.name, &other),
     }
 }

@@ -1,6 +1,6 @@
 //! Handlers of `MessagingService`.
 
-use conclave_proto::messages::encode_given_message;
+use conclave_proto::messages::encode_required_message;
 use conclave_proto::v1;
 use conclave_room::Outcome;
 use conclave_room::operation::PostMessage;
@@ -18,7 +18,7 @@ impl Handler for v1::PostMessageRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        let message = encode_given_message(self.message.as_ref())?;
+        let message = encode_required_message(self.message.as_ref())?;
         let operation = PostMessage { room: ctx.room, sender: ctx.claims.participant.clone(), message };
         write(operation, |_, outcome| match outcome {
             Outcome::Posted { revision } => {

@@ -23,7 +23,7 @@ impl Handler for v1::CreateQueueRequest {
         check_dead_letter_queue(ctx, &operation)?;
         write(operation, move |ctx, outcome| match outcome {
             Outcome::QueueConfigured { revision } => {
-                let queue = reads::queue_now(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
+                let queue = reads::current_queue_state(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
                 Ok(v1::CreateQueueResponse { queue, revision: revision.0 })
             }
             other => Err(Self::fault(other)),
@@ -39,7 +39,7 @@ impl Handler for v1::UpdateQueueRequest {
         check_dead_letter_queue(ctx, &operation)?;
         write(operation, move |ctx, outcome| match outcome {
             Outcome::QueueConfigured { revision } => {
-                let queue = reads::queue_now(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
+                let queue = reads::current_queue_state(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
                 Ok(v1::UpdateQueueResponse { queue, revision: revision.0 })
             }
             other => Err(Self::fault(other)),
@@ -49,7 +49,12 @@ impl Handler for v1::UpdateQueueRequest {
 
 /// Checks that the caller has permission to send to the configured dead-letter queue.
 fn check_dead_letter_queue(ctx: &Context, operation: &ConfigureQueue) -> Result<(), Fault> {
-    operation.settings.dead_letter_queue.iter().flatten().try_for_each(|queue| scope::queue_send(&ctx.claims, queue))
+    operation
+        .settings
+        .dead_letter_queue
+        .iter()
+        .flatten()
+        .try_for_each(|queue| scope::check_may_send_to_queue(&ctx.claims, queue))
 }
 
 impl Handler for v1::DeleteQueueRequest {
@@ -197,7 +202,7 @@ fn destination(ctx: &Context, name: &str) -> Result<QueueName, Fault> {
         return Err(Fault::field_invalid("destination", "must be a queue of the same room"));
     }
     ctx.check_room(&room)?;
-    scope::queue_send(&ctx.claims, &queue)?;
+    scope::check_may_send_to_queue(&ctx.claims, &queue)?;
     Ok(queue)
 }
 

@@ -21,7 +21,7 @@ use crate::{fields, rooms, scope};
 impl Unary for v1::CreateRoomRequest {
     async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::CreateRoomResponse, Fault> {
         let (room, Room) = handler::resolve(&claims, &self)?;
-        scope::in_room(&claims, &room)?;
+        scope::check_room_access(&claims, &room)?;
         let v1::CreateRoomRequest { metadata, annotations, request_id, .. } = self;
         fields::labels("metadata", &metadata)?;
         fields::labels("annotations", &annotations)?;
@@ -30,9 +30,9 @@ impl Unary for v1::CreateRoomRequest {
         let operation = CreateRoom { slot, project: claims.project.clone(), room, metadata, annotations };
         match propose(&shard, &leading, &claims, &request_id, operation.into()).await? {
             Outcome::RoomCreated { room, revision } => {
-                Ok(v1::CreateRoomResponse { room: present_room(&shard, room)?, revision: revision.0 })
+                Ok(v1::CreateRoomResponse { room: read_current_room(&shard, room)?, revision: revision.0 })
             }
-            other => Err(handler::fault_of(&Self::METHOD, other)),
+            other => Err(handler::fault_for_outcome(&Self::METHOD, other)),
         }
     }
 }
@@ -43,7 +43,7 @@ impl Unary for v1::ListRoomsRequest {
         if !self.parent.is_empty() {
             return Err(Fault::field_invalid("parent", "must be empty: rooms belong to the token's project"));
         }
-        let page = RoomsPage::of_token(&self.page_token)?;
+        let page = RoomsPage::from_page_token(&self.page_token)?;
         let shard = serving.shard(page.shard)?;
         rooms::list_rooms(&shard, &claims.project, page, self.page_size, serving.shard_count()?).await
     }
@@ -63,7 +63,7 @@ impl Handler for v1::UpdateRoomRequest {
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         write(rooms::update_room(ctx.room, self)?, |ctx, outcome| match outcome {
             Outcome::RoomUpdated { revision } => {
-                Ok(v1::UpdateRoomResponse { room: present_room(&ctx.shard, ctx.room)?, revision: revision.0 })
+                Ok(v1::UpdateRoomResponse { room: read_current_room(&ctx.shard, ctx.room)?, revision: revision.0 })
             }
             other => Err(Self::fault(other)),
         })
@@ -91,6 +91,6 @@ impl StreamHandler for v1::WatchRoomRequest {
 }
 
 /// Returns the room's current state, or `None` if the room has been deleted.
-fn present_room(shard: &Shard, uid: RoomUid) -> Result<Option<v1::Room>, Fault> {
+fn read_current_room(shard: &Shard, uid: RoomUid) -> Result<Option<v1::Room>, Fault> {
     Ok(shard.room(uid)?.as_ref().map(rooms::room))
 }

@@ -26,7 +26,9 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     let api = PublicApi { serving };
     let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
-    add_public(routes, &api).add_service(Shed::new(consumers, MAX_UNARY_CALLS)).add_service(CancelAsError(sessions))
+    add_public_services(routes, &api)
+        .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
+        .add_service(CancelAsError(sessions))
 }
 
 macro_rules! services {
@@ -48,7 +50,7 @@ macro_rules! services {
             })*
         })*
 
-        fn add_public(routes: Routes, api: &PublicApi) -> Routes {
+        fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
             routes$(.add_service(Shed::new(
                 v1::$module::$server::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
                 MAX_UNARY_CALLS,

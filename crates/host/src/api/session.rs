@@ -192,7 +192,7 @@ impl Session {
                 Some((sequence, result)) = self.receives.next() => self.answer_receive(sequence, result).await?,
                 Some(opened) = self.reopening.next() => self.reopened(opened).await?,
                 next = inbound.next(), if readable => match next {
-                    Some(Ok(first)) => self.take_ready(first, inbound).await?,
+                    Some(Ok(first)) => self.handle_available_frames(first, inbound).await?,
                     Some(Err(status)) => return Err(End::Inbound(faults::inbound(&status))),
                     None => open = false,
                 },
@@ -207,7 +207,7 @@ impl Session {
     }
 
     /// Handles a frame and any further frames that are already available, so that they share a log entry.
-    async fn take_ready(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
+    async fn handle_available_frames(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
         self.ctx.leading.presence.renew(self.at.session);
         self.take(first).await?;
         while self.gathered_frames.len() < GATHER_FRAMES && self.gathered_bytes < MAX_BATCH_BYTES {
@@ -217,7 +217,7 @@ impl Session {
                 Some(None) | None => break,
             }
         }
-        self.queue_gathered().await
+        self.queue_batched_commands().await
     }
 
     async fn take(&mut self, frame: ReceivedFrame) -> Result<(), End> {
@@ -233,12 +233,12 @@ impl Session {
             };
         };
         if frame.sequence == 0 {
-            return self.take_unnumbered(frame.subscription, body).await;
+            return self.handle_frame_without_sequence(frame.subscription, body).await;
         }
         let sequence = Sequence(frame.sequence);
         self.window.number(sequence)?;
         let admitted = match body {
-            ReceivedBody::PlainSend(send) => self.admit_plain(send),
+            ReceivedBody::SendWithoutOptions(send) => self.admit_send_without_options(send),
             ReceivedBody::Asked(body) => match *body {
                 Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
                 body => self.admit(sequence, body).await,
@@ -251,12 +251,12 @@ impl Session {
             },
             Ok(Admitted::Read(read)) => {
                 let read = self.read_then_wait_for_events(read);
-                self.queue_gathered().await?;
+                self.queue_batched_commands().await?;
                 self.pending_replies.read(sequence, read);
             }
             Ok(Admitted::Receive(receive)) => {
                 // Queue the earlier frames first, so that the receive sees the session's own sends.
-                self.queue_gathered().await?;
+                self.queue_batched_commands().await?;
                 self.receives.push(self.run_receive(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
@@ -274,7 +274,7 @@ impl Session {
         let subject = self.subject(number, request, sequence <= self.at.sent);
         match subject.and_then(|subject| Ok((self.subscriptions.reserve(number)?, subject))) {
             Ok((reserved, subject)) => {
-                self.queue_gathered().await?;
+                self.queue_batched_commands().await?;
                 let opening = self.open_feed(reserved, subject, after);
                 self.pending_replies.opening(Box::pin(async move { (sequence, opening.await) }));
                 Ok(())
@@ -283,7 +283,7 @@ impl Session {
         }
     }
 
-    async fn take_unnumbered(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
+    async fn handle_frame_without_sequence(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
         let unnumbered = || Fault::field_invalid("sequence", "must be set on a frame that wants a reply");
         let ReceivedBody::Asked(body) = body else { return Err(unnumbered().into()) };
         match *body {
@@ -305,13 +305,13 @@ impl Session {
                         self.reopening.push(self.open_feed(reserved, subject, after));
                         Ok(())
                     }
-                    Err(fault) => self.send_end_of(subscription, fault).await,
+                    Err(fault) => self.send_subscription_end(subscription, fault).await,
                 }
             }
             // A gateway that resumes the session re-attaches the session's participant.
             body @ Asked::AttachParticipant(_) => match self.admit(Sequence(0), body).await {
                 Ok(_) => Ok(()),
-                Err(fault) => self.send_end_of(0, fault).await,
+                Err(fault) => self.send_subscription_end(0, fault).await,
             },
             _ => Err(unnumbered().into()),
         }
@@ -350,12 +350,12 @@ impl Session {
 
     /// Queues a reply that needs no further work. It is sent after the replies to all earlier frames.
     async fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
-        self.queue_gathered().await?;
+        self.queue_batched_commands().await?;
         self.pending_replies.known(sequence, result);
         Ok(())
     }
 
-    async fn queue_gathered(&mut self) -> Result<(), End> {
+    async fn queue_batched_commands(&mut self) -> Result<(), End> {
         if self.gathered.is_empty() {
             return Ok(());
         }
@@ -382,7 +382,7 @@ impl Session {
                 Ok(Answer::Body(body)) => Ok(body),
                 Ok(Answer::Outcome(reply, outcome)) => replies::reply(&self.ctx, reply, outcome)?,
                 Ok(Answer::Opened(opened)) => {
-                    self.answer_opened(sequence, opened).await?;
+                    self.reply_to_subscribe(sequence, opened).await?;
                     continue;
                 }
                 Err(fault) => Err(fault),
@@ -405,7 +405,7 @@ impl Session {
     }
 
     /// Replies to a Subscribe frame. The reply is sent before the subscription's first event.
-    async fn answer_opened(&mut self, sequence: Sequence, opened: Opened) -> Result<(), End> {
+    async fn reply_to_subscribe(&mut self, sequence: Sequence, opened: Opened) -> Result<(), End> {
         let Opened { reserved, feed } = opened;
         match feed {
             Ok(feed) => {
@@ -415,7 +415,7 @@ impl Session {
                 Ok(())
             }
             Err(fault) => {
-                self.subscriptions.give_up(reserved);
+                self.subscriptions.release_failed_subscription(reserved);
                 self.send_reply(sequence, Err(fault)).await
             }
         }
@@ -425,8 +425,8 @@ impl Session {
         match feed {
             Ok(feed) => self.subscriptions.begin(reserved, feed),
             Err(fault) => {
-                if self.subscriptions.give_up(reserved) {
-                    self.send_end_of(reserved.number, fault).await?;
+                if self.subscriptions.release_failed_subscription(reserved) {
+                    self.send_subscription_end(reserved.number, fault).await?;
                 }
             }
         }

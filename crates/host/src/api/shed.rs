@@ -51,7 +51,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let span = trace::host_call(request.uri().path(), request.headers());
+        let span = trace::host_call_span(request.uri().path(), request.headers());
         let answer = self.inner.call(request).instrument(span);
         Box::pin(async move {
             Ok(answer.await.unwrap_or_else(|_| tonic::Status::from(Fault::overloaded(OVERLOADED_RETRY)).into_http()))

@@ -44,11 +44,11 @@ impl Documents {
         let clocks = check(shard, &update).await?;
         let bytes = update.len() as u64;
         let admitted = self.at(room, &path);
-        let stored = StoredPath { shard, room, path: &path };
+        let stored = StoredDocumentAtPath { shard, room, path: &path };
         if create.is_none() && stored.would_recreate_document(&clocks).map_err(broken)? {
             shard.read_barrier().await?;
             if stored.would_recreate_document(&clocks).map_err(broken)? {
-                return Err(Fault::document_gone(path.as_str()));
+                return Err(Fault::copy_of_deleted_document(path.as_str()));
             }
         }
         let create = create.unwrap_or(true);
@@ -66,7 +66,7 @@ impl Documents {
             Verdict::TooLarge { bytes } => {
                 // Request a document compaction, which frees the space of deleted content.
                 if let Some(document) = stored.document().map_err(broken)? {
-                    shard.marks().look_at((room, document));
+                    shard.marks().request_compaction_check((room, document));
                 }
                 return Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes));
             }
@@ -80,7 +80,7 @@ fn refresh_and_recheck(
     admitted: &Mutex<Admitted>,
     clocks: &UpdateClocks,
     bytes: u64,
-    stored: &StoredPath<'_>,
+    stored: &StoredDocumentAtPath<'_>,
 ) -> Result<Verdict, TableError> {
     let mut admitted = admitted.lock();
     admitted.refresh(stored)?;
@@ -106,13 +106,13 @@ async fn check(shard: &Shard, update: &Bytes) -> Result<UpdateClocks, Fault> {
 }
 
 /// Reads the document at a path from this replica's tables.
-struct StoredPath<'a> {
+struct StoredDocumentAtPath<'a> {
     shard: &'a Shard,
     room: RoomUid,
     path: &'a DocumentPath,
 }
 
-impl StoredPath<'_> {
+impl StoredDocumentAtPath<'_> {
     /// True if the update would recreate a document that was deleted or renamed from this path.
     fn would_recreate_document(&self, update: &UpdateClocks) -> Result<bool, TableError> {
         // An update can create a document only if it starts at clock 0 for each of its Yjs clients. Most updates do
@@ -126,7 +126,7 @@ impl StoredPath<'_> {
     }
 }
 
-impl Stored for StoredPath<'_> {
+impl Stored for StoredDocumentAtPath<'_> {
     type Error = TableError;
 
     fn document(&self) -> Result<Option<DocumentNumber>, TableError> {

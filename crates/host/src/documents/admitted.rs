@@ -84,10 +84,10 @@ impl Admitted {
         }
         let stored_bytes = match &self.known {
             Some(known) => known.stored_bytes,
-            None => bytes_of(stored)?,
+            None => stored_document_bytes(stored)?,
         };
         let all_bytes = stored_bytes + self.in_flight_bytes + bytes;
-        if all_bytes > MAX_DOCUMENT_BYTES && !self.is_allowed_when_full(update, all_bytes, stored)? {
+        if all_bytes > MAX_DOCUMENT_BYTES && !self.is_allowed_at_size_limit(update, all_bytes, stored)? {
             return Ok(Verdict::TooLarge { bytes: all_bytes });
         }
         if let Some(known) = &mut self.known {
@@ -105,7 +105,7 @@ impl Admitted {
     /// True if a document at its size limit may still accept the update. The update must insert no new content. If it
     /// deletes content, it is stored, so the document must stay within the extra bytes allowed for deletions. Otherwise
     /// it is a duplicate and is not stored.
-    fn is_allowed_when_full<S: Stored>(
+    fn is_allowed_at_size_limit<S: Stored>(
         &mut self,
         update: &UpdateClocks,
         all_bytes: u64,
@@ -114,7 +114,7 @@ impl Admitted {
         for added in &update.added {
             let clock = match &mut self.known {
                 Some(known) => known.clock(added.client, stored)?,
-                None => clock_of(stored, added.client)?,
+                None => stored_client_clock(stored, added.client)?,
             };
             if clock < added.to {
                 return Ok(false);
@@ -200,11 +200,11 @@ impl Known {
     }
 }
 
-fn bytes_of<S: Stored>(stored: &S) -> Result<u64, S::Error> {
+fn stored_document_bytes<S: Stored>(stored: &S) -> Result<u64, S::Error> {
     stored.document()?.map_or(Ok(0), |document| stored.bytes(document))
 }
 
-fn clock_of<S: Stored>(stored: &S, client: YjsClient) -> Result<u64, S::Error> {
+fn stored_client_clock<S: Stored>(stored: &S, client: YjsClient) -> Result<u64, S::Error> {
     stored.document()?.map_or(Ok(0), |document| stored.clock(document, client))
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Every replica tracks edited documents, because any may become leader. The tracking is in memory only: after all
 //! replicas restart, a document gets its next version one interval after its next edit. A leader's record may be
-//! outdated, so it first checks for unsaved updates ([`is_saved`]).
+//! outdated, so it first checks for unsaved updates ([`has_no_unsaved_updates`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
             };
             let left = first.plus_ms(interval_ms).since_ms(leading.time.stamp());
             tokio::time::sleep(Duration::from_millis(left).max(MIN_INTERVAL)).await;
-            for key in shard.edited().take_until(leading.time.stamp().minus_ms(interval_ms)) {
+            for key in shard.edited().take_first_edited_until(leading.time.stamp().minus_ms(interval_ms)) {
                 if let Err(reason) = save(&shard, &leading, key).await {
                     debug!(reason = %reason.message, "automatic document version was not saved");
                 }
@@ -57,7 +57,7 @@ async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
 async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKey) -> Result<(), Fault> {
     let whole = DocumentReader::of(shard, room, document);
     let header = whole.header()?;
-    if is_saved(&whole, header.document.updates)? {
+    if has_no_unsaved_updates(&whole, header.document.updates)? {
         return Ok(());
     }
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
@@ -71,7 +71,7 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
 
 /// True if no update was pushed since the newest version. The state machine checks this too; checking here avoids a
 /// needless log entry.
-fn is_saved(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
+fn has_no_unsaved_updates(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
     let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))
 }

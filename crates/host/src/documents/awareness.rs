@@ -70,7 +70,7 @@ impl Awareness {
     /// Removes the awareness of a session that ended cleanly.
     pub fn session_left(&self, session: SessionId) {
         let mut shown = self.shown.lock();
-        let gone = shown.sources.hide_session(session, session_number(session));
+        let gone = shown.sources.remove_session_awareness(session, session_number(session));
         if !gone.is_empty() {
             shown.gone.extend(gone);
             self.due.notify_one();
@@ -112,7 +112,7 @@ impl Awareness {
         let event = Arc::new(published(now, source, &path, participant, session, payload));
         let mut showing = self.shown.lock();
         // Publish pending removals first, because they happened before this payload.
-        showing.publish_gone(hub, now);
+        showing.publish_removals(hub, now);
         if leaves {
             showing.sources.hide(source);
         } else {
@@ -120,7 +120,7 @@ impl Awareness {
             let shown = Shown { path, participant: participant.clone(), session, event: event.clone() };
             let driven_out = showing.sources.show(now, source, session, bytes, shown);
             showing.gone.extend(driven_out);
-            showing.publish_gone(hub, now);
+            showing.publish_removals(hub, now);
             if is_first {
                 self.due.notify_one();
             }
@@ -130,20 +130,20 @@ impl Awareness {
     }
 
     /// Publishes removals and expiries, and returns the time of the next expiry check.
-    fn publish_due(&self, hub: &Hub) -> Option<Timestamp> {
+    fn publish_removals_and_expiries(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         let mut showing = self.shown.lock();
         while let Some(expired) = showing.sources.expire_one(now) {
             showing.gone.push(expired);
         }
-        showing.publish_gone(hub, now);
+        showing.publish_removals(hub, now);
         showing.sources.next()
     }
 
     /// Publishes removals and expiries to viewers until this future is dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
-            let next = self.publish_due(hub);
+            let next = self.publish_removals_and_expiries(hub);
             let reached = async {
                 match next {
                     Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,
@@ -159,7 +159,7 @@ impl Awareness {
 }
 
 impl Showing {
-    fn publish_gone(&mut self, hub: &Hub, now: Timestamp) {
+    fn publish_removals(&mut self, hub: &Hub, now: Timestamp) {
         for (source, Shown { path, participant, session, .. }) in self.gone.drain(..) {
             let (room, document) = source.document;
             let channel = Channel::Document(document);

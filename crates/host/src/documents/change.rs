@@ -21,7 +21,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::admission::InFlightUpdate;
 use super::join::{DocumentReader, unreadable};
 use super::lookup::{find, open};
-use super::paths::{ProgramClient, Writer};
+use super::paths::{ServerEditClient, Writer};
 use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
@@ -70,7 +70,7 @@ pub enum Prepared {
 pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: ChangeRequest) -> Result<Prepared, Fault> {
     let ChangeRequest { room, path, create, author, change } = changing;
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
-    shard.ready_to_read(Consistency::Linearizable.into()).await?;
+    shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
     if find(shard, room, &path)?.is_none() {
         open(shard, leading, room, &path, create, &author).await?;
     }
@@ -105,6 +105,6 @@ pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<Yj
     let mut bytes = [0; 4];
     getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
     let client = YjsClient(u32::from_le_bytes(bytes).into());
-    *writer = Some(ProgramClient { document, client });
+    *writer = Some(ServerEditClient { document, client });
     Ok(client)
 }

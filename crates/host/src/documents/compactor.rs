@@ -40,7 +40,7 @@ pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     loop {
         let work = compactor.next_work().await;
         for key in work.ripe {
-            compactor.look_at(key).await;
+            compactor.compact_if_needed(key).await;
         }
         if work.dropped && compactor.try_start(Task::Sweep) {
             compactor.sweep().await;
@@ -126,7 +126,7 @@ impl Compactor {
         }
     }
 
-    async fn look_at(&mut self, key: DocumentKey) {
+    async fn compact_if_needed(&mut self, key: DocumentKey) {
         let updates = match compaction::due(&self.shard, key) {
             Ok(Some(updates)) => updates,
             Ok(None) => return,

@@ -28,7 +28,7 @@ pub async fn describe(
     path: DocumentPath,
     request: v1::DescribeDocumentRequest,
 ) -> Result<v1::DescribeDocumentResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let part = Part::parse(request.page_bytes, &request.page_token)?;
     if !request.pointer.is_empty() && !request.pointer.starts_with('/') {
         return Err(Fault::field_invalid("pointer", "is no JSON Pointer: it begins with /"));
@@ -80,7 +80,7 @@ pub async fn list(
     claims: &Claims,
     request: v1::ListDocumentsRequest,
 ) -> Result<v1::ListDocumentsResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let size = fields::page_size(request.page_size)?;
     let mut after = match request.page_token.as_str() {
         "" => None,

@@ -34,7 +34,7 @@ pub enum ClientState {
 #[derive(Debug)]
 pub struct MissingUpdates {
     /// Updates in revision order. Merging them in any other order gives the same result.
-    pub updates: Vec<JoinedUpdate>,
+    pub updates: Vec<MissingUpdate>,
     /// The room's revision at the time of the read.
     pub revision: Revision,
     /// The document's state vector, Yjs v1.
@@ -42,7 +42,7 @@ pub struct MissingUpdates {
 }
 
 #[derive(Debug)]
-pub struct JoinedUpdate {
+pub struct MissingUpdate {
     /// Revision of the push. For a compacted state, the last revision that it includes.
     pub revision: Revision,
     pub time: Timestamp,
@@ -153,7 +153,7 @@ impl DocumentReader {
     }
 
     /// Returns the updates that a reader with this state vector is missing.
-    fn missing(&self, header: &Header, vector: &Clocks) -> Result<Vec<JoinedUpdate>, Fault> {
+    fn missing(&self, header: &Header, vector: &Clocks) -> Result<Vec<MissingUpdate>, Fault> {
         let (base, behind) = self.content(header)?;
         let mut updates = Vec::with_capacity(behind.len() + 1);
         if let Some(base) = base {
@@ -162,16 +162,16 @@ impl DocumentReader {
                 false => diff(&base, vector).map_err(|reason| unreadable(&reason))?,
             };
             let (revision, time) = (header.base_revision(), header.document.update_time);
-            updates.push(JoinedUpdate { revision, time, participant: None, session: None, update, state: true });
+            updates.push(MissingUpdate { revision, time, participant: None, session: None, update, state: true });
         }
         updates.extend(behind.into_iter().filter(|update| !covers(vector, &update.clocks)).map(pushed));
         Ok(updates)
     }
 }
 
-fn pushed(stored: StoredUpdate) -> JoinedUpdate {
+fn pushed(stored: StoredUpdate) -> MissingUpdate {
     let StoredUpdate { revision, time, author, session, update, .. } = stored;
-    JoinedUpdate { revision, time, participant: Some(author), session, update, state: false }
+    MissingUpdate { revision, time, participant: Some(author), session, update, state: false }
 }
 
 /// Logs and returns an internal error for stored data that no longer decodes, which means a bug or corruption.

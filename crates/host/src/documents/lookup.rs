@@ -28,7 +28,7 @@ pub async fn open(
         match leading.proposer.propose_when_ready(Command { origin, operation }).await {
             Ok(Outcome::DocumentReady { .. }) => {}
             Ok(Outcome::Refused(refusal)) => return Err(refused(refusal)),
-            Ok(other) => return Err(faults::other_outcome("create_document", &other)),
+            Ok(other) => return Err(faults::unexpected_outcome("create_document", &other)),
             Err(unproposed) => return Err(shard.unproposed(unproposed)),
         }
     } else {

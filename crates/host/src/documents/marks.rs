@@ -83,7 +83,7 @@ impl Marks {
     }
 
     /// Asks the compactor to check a document, however few updates it has accumulated.
-    pub fn look_at(&self, document: DocumentKey) {
+    pub fn request_compaction_check(&self, document: DocumentKey) {
         if self.marked.lock().ripen(document) {
             self.wake.notify_one();
         }
@@ -91,7 +91,7 @@ impl Marks {
 
     /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced,
     /// which may have made any of its compacted documents obsolete.
-    pub fn mark_all(&self) {
+    pub fn request_sweep(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();
     }

@@ -16,12 +16,12 @@ const MAX_PATHS: usize = 1_024;
 const MAX_WRITERS: usize = 1_024;
 
 /// The Yjs client that the leader uses for server-side edits of a path. `None` after a change whose outcome is unknown.
-pub type Writer = Option<ProgramClient>;
+pub type Writer = Option<ServerEditClient>;
 
 /// A Yjs client id that the leader uses for server-side edits, and the document that it is used for. Another document
 /// at the same path gets another id.
 #[derive(Debug, Clone, Copy)]
-pub struct ProgramClient {
+pub struct ServerEditClient {
     pub(super) document: DocumentNumber,
     pub(super) client: YjsClient,
 }

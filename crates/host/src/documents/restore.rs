@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_auth::Claims;
-use conclave_document::{RestoreError, restore as restored, split_around};
+use conclave_document::{RestoreError, restore as restored, split_allowing_large_elements};
 use conclave_proto::time::timestamp_of;
 use conclave_proto::v1;
 use conclave_proto::v1::Consistency;
@@ -83,9 +83,9 @@ pub async fn restore(
 ) -> Result<v1::RestoreDocumentResponse, Fault> {
     let (wanted, request_id) = (RestoreTarget::of(request.target)?, fields::request_id(&request.request_id)?);
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
-    shard.ready_to_read(Consistency::Linearizable.into()).await?;
+    shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
     let restoring = RestoreContext { shard, leading, claims, room, path, request_id };
-    if let Some(response) = restoring.done_before()? {
+    if let Some(response) = restoring.stored_result_of_retry()? {
         return Ok(response);
     }
     let found = find(shard, room, &restoring.path)?;
@@ -102,7 +102,7 @@ pub async fn restore(
 impl RestoreContext<'_> {
     /// Returns the stored result if this request is a retry. This is checked before anything else, because other
     /// clients may have edited the document since the first attempt.
-    fn done_before(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
+    fn stored_result_of_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
         let request = (&self.claims.project, &self.claims.participant, &request_id[..]);
@@ -117,7 +117,7 @@ impl RestoreContext<'_> {
                 Ok(Some(v1::RestoreDocumentResponse { revision: revision.0, previous_version }))
             }
             Some(Outcome::Refused(refusal)) => Err(refused(refusal)),
-            Some(other) => Err(faults::other_outcome("restore_document", &other)),
+            Some(other) => Err(faults::unexpected_outcome("restore_document", &other)),
             None => Ok(None),
         }
     }
@@ -166,7 +166,7 @@ impl RestoreContext<'_> {
         let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
         match self.propose(operation, self.call()).await? {
             Outcome::VersionCreated { revision } => Ok(revision),
-            other => Err(faults::other_outcome("restore_document", &other)),
+            other => Err(faults::unexpected_outcome("restore_document", &other)),
         }
     }
 
@@ -178,7 +178,7 @@ impl RestoreContext<'_> {
         pushing.settled(&outcome);
         match outcome {
             Outcome::Pushed { revision } => Ok(revision),
-            other => Err(faults::other_outcome("restore_document", &other)),
+            other => Err(faults::unexpected_outcome("restore_document", &other)),
         }
     }
 
@@ -199,5 +199,5 @@ fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result
         RestoreError::Document(reason) => unreadable(&reason),
     })?;
     let Some(update) = update else { return Ok(Vec::new()) };
-    split_around(&update, UPDATE_PART_BYTES).map_err(|reason| unreadable(&reason))
+    split_allowing_large_elements(&update, UPDATE_PART_BYTES).map_err(|reason| unreadable(&reason))
 }

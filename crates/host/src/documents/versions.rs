@@ -21,7 +21,7 @@ use crate::shard::{Shard, broken};
 
 /// Builds the operation that creates a version. The version captures the content at apply time, but its recorded size
 /// is the size that this replica sees now.
-pub fn admit_create(
+pub fn admit_create_version(
     shard: &Shard,
     room: RoomUid,
     path: DocumentPath,
@@ -43,7 +43,7 @@ pub fn admit_create(
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
 }
 
-pub fn admit_delete(room: RoomUid, path: DocumentPath, version: u64) -> Result<Operation, Fault> {
+pub fn admit_delete_version(room: RoomUid, path: DocumentPath, version: u64) -> Result<Operation, Fault> {
     let version = required("version", version)?;
     Ok(Operation::DeleteVersion(DeleteVersion { room, path, version }))
 }
@@ -55,7 +55,7 @@ pub async fn list(
     path: &DocumentPath,
     request: v1::ListDocumentVersionsRequest,
 ) -> Result<v1::ListDocumentVersionsResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let size = fields::page_size(request.page_size)?;
     let before = match request.page_token.as_str() {
         "" => u64::MAX,
@@ -91,7 +91,7 @@ pub async fn diff(
 ) -> Result<v1::DiffDocumentResponse, Fault> {
     let from = required("from_version", request.from_version)?;
     let to = optional(request.to_version);
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let whole = whole(shard, room, path)?;
     let bytes = whole.bytes_at(Some(from))? + whole.bytes_at(to)?;
     let revision = whole.header()?.revision.0;

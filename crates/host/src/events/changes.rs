@@ -31,7 +31,7 @@ pub fn publish(hub: &Hub, changes: Vec<Change>) {
     }
     let mut grouped = Grouped::new();
     for change in &changes {
-        let mut heard = [Channel::Room, own_channel(&change.kind)].map(|channel| {
+        let mut heard = [Channel::Room, channel_for_change(&change.kind)].map(|channel| {
             let key = (change.room, channel);
             let group = grouped.entry(key).or_insert_with(|| hub.has_listeners(key.0, key.1).then(Vec::new));
             group.is_some().then_some(key)
@@ -59,7 +59,7 @@ pub fn publish(hub: &Hub, changes: Vec<Change>) {
     }
 }
 
-fn own_channel(kind: &ChangeKind) -> Channel {
+fn channel_for_change(kind: &ChangeKind) -> Channel {
     match kind {
         ChangeKind::DocumentCreated { document, .. }
         | ChangeKind::DocumentUpdated { document, .. }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use conclave_auth::Claims;
 use conclave_proto::events::EncodedEvent;
-use conclave_proto::messages::encode_given_message;
+use conclave_proto::messages::encode_required_message;
 use conclave_proto::v1;
 use conclave_types::limits::MAX_RECEIVERS;
 use conclave_types::{Revision, RoomUid, SessionId};
@@ -36,11 +36,11 @@ pub fn send(
     request: v1::SendEphemeralRequest,
 ) -> Result<v1::SendEphemeralResponse, Fault> {
     match request.to.len() {
-        0 => scope::messaging_broadcast(claims)?,
-        1..=MAX_RECEIVERS => scope::messaging_send(claims)?,
+        0 => scope::check_may_broadcast(claims)?,
+        1..=MAX_RECEIVERS => scope::check_may_send_message(claims)?,
         named => return Err(Fault::too_large("to", MAX_RECEIVERS, named)),
     }
-    let message = encode_given_message(request.message.as_ref())?;
+    let message = encode_required_message(request.message.as_ref())?;
     let (audience, to, missing) = audience(leading, room, request.to)?;
     let time = leading.time.stamp();
     let lane = v1::Lane::Ephemeral;

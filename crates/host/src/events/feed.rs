@@ -100,27 +100,27 @@ pub async fn open_with_permits(
             Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
         }
         Subject::Messages => {
-            scope::messaging_read(&at.claims)?;
+            scope::check_may_read_messages(&at.claims)?;
             at.check_cursor(after).await?;
             Kind::Messages(messages::MessagesFeed::open(at, after, wake))
         }
         Subject::Ephemeral => {
-            scope::messaging_read(&at.claims)?;
+            scope::check_may_read_messages(&at.claims)?;
             at.check_cursor(Revision(0)).await?;
             Kind::Ephemeral(ephemeral::EphemeralFeed::open(at, wake))
         }
         Subject::Participants => {
-            scope::participants_list(&at.claims)?;
+            scope::check_may_list_participants(&at.claims)?;
             at.check_cursor(Revision(0)).await?;
             Kind::Participants(participants::ParticipantsFeed::open(at, wake))
         }
         Subject::Document { path, vector, create } => {
-            scope::document_open(&at.claims, &path)?;
+            scope::check_may_open_document(&at.claims, &path)?;
             at.check_cursor(after).await?;
             Kind::Document(Box::new(document::DocumentFeed::open(at, path, vector, create, after, wake, turns).await?))
         }
         Subject::Deliveries(asked) => {
-            scope::queue_receive(&at.claims, &asked.queue)?;
+            scope::check_may_receive_from_queue(&at.claims, &asked.queue)?;
             at.check_cursor(Revision(0)).await?;
             if !asked.create {
                 at.check_queue_exists(&asked.queue)?;

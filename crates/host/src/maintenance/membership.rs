@@ -29,7 +29,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs until the host stops.
-pub async fn keep_members(serving: Arc<Serving>, keep: CancellationToken) {
+pub async fn reconcile_shard_members(serving: Arc<Serving>, keep: CancellationToken) {
     let mut leadership = serving.leadership_changed.subscribe();
     let mut table = serving.table.clone();
     let mut work = FuturesUnordered::new();

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use conclave_types::{GroupId, ReplicaId};
 
-pub use observer::{Observer, add_page};
+pub use observer::{Observer, add_readiness_endpoint};
 
 /// Grace period for which a requirement still counts as met after it last held.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -173,21 +173,21 @@ mod tests {
     }
 
     /// Returns the readiness decision for a process that has just started.
-    fn at_start(view: &HostView) -> Option<String> {
+    fn readiness_of_new_process(view: &HostView) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }
 
     #[test]
     fn a_host_whose_replicas_have_caught_up_is_ready_at_once() {
-        assert_eq!(at_start(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
+        assert_eq!(readiness_of_new_process(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
         let under_load = ReplicaView { entries_behind: Some(CAUGHT_UP_WITHIN), ..CAUGHT_UP };
-        assert_eq!(at_start(&host(&[Some(under_load)])), None);
-        assert_eq!(at_start(&host(&[])), None, "a host that joined later has no replicas");
+        assert_eq!(readiness_of_new_process(&host(&[Some(under_load)])), None);
+        assert_eq!(readiness_of_new_process(&host(&[])), None, "a host that joined later has no replicas");
     }
 
     #[test]
     fn a_host_that_the_table_does_not_list_is_not_ready() {
-        let missing = at_start(&HostView { replicas: None, takes_writes: true }).expect("not ready");
+        let missing = readiness_of_new_process(&HostView { replicas: None, takes_writes: true }).expect("not ready");
         assert_eq!(missing, "the cluster's table does not list this host with its store yet");
     }
 
@@ -196,7 +196,8 @@ mod tests {
         let learner = ReplicaView { has_vote: false, ..CAUGHT_UP };
         let behind = ReplicaView { entries_behind: Some(CAUGHT_UP_WITHIN + 1), ..CAUGHT_UP };
         let unknown = ReplicaView { entries_behind: None, ..CAUGHT_UP };
-        let missing = at_start(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
+        let missing =
+            readiness_of_new_process(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
         let expected = "replicas not open yet: shard 0; replicas without a vote yet: metadata; replicas behind: shard 2, \
                         shard 3";
         assert_eq!(missing.as_deref(), Some(expected));
@@ -204,9 +205,9 @@ mod tests {
 
     #[test]
     fn not_ready_message_lists_five_replicas_and_counts_the_rest() {
-        let missing = at_start(&host(&[None, None, None, None, None])).expect("not ready");
+        let missing = readiness_of_new_process(&host(&[None, None, None, None, None])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3");
-        let missing = at_start(&host(&vec![None; 129])).expect("not ready");
+        let missing = readiness_of_new_process(&host(&vec![None; 129])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3, 124 more");
     }
 

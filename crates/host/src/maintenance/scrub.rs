@@ -26,14 +26,14 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         loop {
-            read_through(&engine, blocking).await;
+            scrub_whole_store(&engine, blocking).await;
             sleep(SCRUB_INTERVAL).await;
         }
     })
     .await;
 }
 
-async fn read_through(engine: &Arc<dyn Engine>, blocking: Blocking) {
+async fn scrub_whole_store(engine: &Arc<dyn Engine>, blocking: Blocking) {
     let mut scrub = Scrub::new();
     loop {
         let engine = engine.clone();

@@ -12,7 +12,7 @@ use conclave_storage::Engine;
 use conclave_types::NodeUuid;
 use tonic::{Request, Response, Status};
 
-use crate::queues::counts::QueueFigures;
+use crate::queues::counts::ShardQueueMetrics;
 use crate::serving::Serving;
 
 /// The parts of a host from which its status and metrics are read.
@@ -55,8 +55,8 @@ impl Admin {
     }
 
     /// Returns the queue metrics of the replicas that are open on this host.
-    pub fn queue_figures(&self) -> Vec<QueueFigures> {
-        self.serving.shards.read().values().map(|shard| shard.queue_figures()).collect()
+    pub fn queue_metrics(&self) -> Vec<ShardQueueMetrics> {
+        self.serving.shards.read().values().map(|shard| shard.queue_metrics()).collect()
     }
 
     fn shards(&self) -> Vec<wire::ShardStatus> {

@@ -12,10 +12,10 @@ use conclave_telemetry::{Figures, Source, page, process};
 use tonic::service::Routes;
 
 use crate::node::admin::Admin;
-use crate::queues::counts::QueueFigures;
+use crate::queues::counts::ShardQueueMetrics;
 
 /// Adds the Prometheus endpoint to `routes`.
-pub fn add_page(mut routes: Routes, admin: Admin) -> Routes {
+pub fn add_metrics_endpoint(mut routes: Routes, admin: Admin) -> Routes {
     let page = axum::routing::get(move || async move { page::response(&Figures::of(&admin)) });
     let router = routes.axum_router_mut();
     *router = std::mem::take(router).route(page::PATH, page);
@@ -24,9 +24,9 @@ pub fn add_page(mut routes: Routes, admin: Admin) -> Routes {
 
 impl Source for Admin {
     fn read(&self, figures: &mut Figures) {
-        add_status(figures, &self.status());
-        for queues in self.queue_figures() {
-            add_queues(figures, &queues);
+        add_host_status_metrics(figures, &self.status());
+        for queues in self.queue_metrics() {
+            add_queue_metrics(figures, &queues);
         }
         figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
         self.serving.instruments.read(figures);
@@ -34,19 +34,19 @@ impl Source for Admin {
     }
 }
 
-fn add_status(figures: &mut Figures, status: &GetHostStatusResponse) {
+fn add_host_status_metrics(figures: &mut Figures, status: &GetHostStatusResponse) {
     figures.set(&REPLICAS, status.shards.len() as u64);
     figures.set(&LEADERSHIPS, status.shards.iter().filter(|replica| replica.leading).count() as u64);
     figures.set(&STORE_NUMBER, status.store.into());
     figures.set(&STORES_CONDEMNED, status.store.saturating_sub(1).into());
     figures.set(&REBUILDS, status.rebuilds);
     for replica in &status.shards {
-        add_replica(figures, replica);
+        add_replica_metrics(figures, replica);
     }
-    add_engine(figures, &status.engine.clone().unwrap_or_default());
+    add_engine_metrics(figures, &status.engine.clone().unwrap_or_default());
 }
 
-fn add_replica(figures: &mut Figures, replica: &ShardStatus) {
+fn add_replica_metrics(figures: &mut Figures, replica: &ShardStatus) {
     let last = replica.last_index.unwrap_or_default();
     let applied = replica.applied_index.unwrap_or_default();
     let lines: [(&Metric, u64); 7] = [
@@ -59,24 +59,24 @@ fn add_replica(figures: &mut Figures, replica: &ShardStatus) {
         (&REPLICA_LOG, last.saturating_sub(replica.purged_index.unwrap_or_default())),
     ];
     for (metric, value) in lines {
-        figures.set_by(metric, LabelValue::Number(replica.shard), value);
+        figures.set_with_label(metric, LabelValue::Number(replica.shard), value);
     }
 }
 
-fn add_engine(figures: &mut Figures, engine: &EngineStatus) {
+fn add_engine_metrics(figures: &mut Figures, engine: &EngineStatus) {
     figures.set(&LOG_SYNCS, engine.syncs);
     figures.set(&WAL_WRITTEN, engine.wal_bytes);
     for family in &engine.families {
         // Look up the engine's own name of the column family, because a label must be `'static`.
         let Some(known) = Family::ALL.into_iter().find(|known| known.name() == family.name) else { continue };
         let label = LabelValue::Name(known.name());
-        figures.set_by(&STORE_OPERATIONS, label, family.operations);
-        figures.set_by(&STORE_WRITTEN, label, family.written_bytes);
-        figures.set_by(&STORE_TABLES, label, family.table_bytes);
+        figures.set_with_label(&STORE_OPERATIONS, label, family.operations);
+        figures.set_with_label(&STORE_WRITTEN, label, family.written_bytes);
+        figures.set_with_label(&STORE_TABLES, label, family.table_bytes);
     }
 }
 
-fn add_queues(figures: &mut Figures, QueueFigures { shard, tally, takers, backlog }: &QueueFigures) {
+fn add_queue_metrics(figures: &mut Figures, ShardQueueMetrics { shard, tally, takers, backlog }: &ShardQueueMetrics) {
     let lines: [(&Metric, u64); 15] = [
         (&ITEMS_SENT, tally.sent),
         (&ITEMS_DELIVERED, tally.delivered),
@@ -95,7 +95,7 @@ fn add_queues(figures: &mut Figures, QueueFigures { shard, tally, takers, backlo
         (&BACKLOG_DEAD, backlog.dead),
     ];
     for (metric, value) in lines {
-        figures.set_by(metric, LabelValue::Number(*shard), value);
+        figures.set_with_label(metric, LabelValue::Number(*shard), value);
     }
 }
 
@@ -129,9 +129,9 @@ mod tests {
         let tally = Tally { sent: 5, delivered: 4, acked: 3, nacked: 2, rejected: 1, ended };
         let takers = ReceiverCounts { waiting: 6, full: 7, streams: 8 };
         let mut figures = Figures::default();
-        add_status(&mut figures, &status);
+        add_host_status_metrics(&mut figures, &status);
         let backlog = Backlog { ready: 31, leased: 32, delayed: 33, dead: 34 };
-        add_queues(&mut figures, &QueueFigures { shard: 9, tally, takers, backlog });
+        add_queue_metrics(&mut figures, &ShardQueueMetrics { shard: 9, tally, takers, backlog });
         figures.set(&STORE_PRESSURE, 0);
         HostInstruments::default().read(&mut figures);
         process::read(&mut figures);

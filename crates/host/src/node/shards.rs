@@ -19,7 +19,7 @@ use tracing::{error, warn};
 use crate::documents::{autosave, compactor};
 use crate::node::registry;
 use crate::serving::{Serving, Unopened};
-use crate::shard::level::AgreedLevel;
+use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::time::VoterClocks;
 use crate::shard::{Shard, ShardBuilder, VoterClocksOf};
 use crate::workers::Workers;
@@ -30,7 +30,7 @@ const INITIALIZE_FALLBACK_DELAY: Duration = Duration::from_secs(3);
 /// Delay before retrying a failed request to the metadata group to activate a new shard.
 const ACTIVATE_AGAIN: Duration = Duration::from_secs(1);
 
-pub struct ShardKeeper {
+pub struct ReplicaManager {
     pub node: NodeUuid,
     /// Number of this host's store. Replicas that the table lists under another store number are not opened.
     pub store: u32,
@@ -46,9 +46,9 @@ pub struct ShardKeeper {
     pub founding: Mutex<BTreeSet<ShardId>>,
 }
 
-impl ShardKeeper {
+impl ReplicaManager {
     /// Opens every replica that this node has recorded.
-    pub async fn open_recorded(&self) -> Result<(), EngineError> {
+    pub async fn open_recorded_replicas(&self) -> Result<(), EngineError> {
         for (shard, replica) in registry::hosted(&*self.engine)? {
             self.open(shard, replica).await;
         }
@@ -137,7 +137,7 @@ impl ShardKeeper {
         let seed =
             ShardBuilder::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
                 .with_leader_tasks(self.version_interval.map(autosave::task))
-                .with_level(AgreedLevel::of(self.serving.table.clone()))
+                .with_level(ClusterFeatureLevel::of(self.serving.table.clone()))
                 .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {
             Ok(group) => {

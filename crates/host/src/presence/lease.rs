@@ -67,7 +67,7 @@ impl Lease {
 
     /// Calls [`Lease::renew`] unless the last renewal was very recent. Decides by the monotonic time `steady`, which is
     /// cheaper to read than `now`.
-    pub fn renew_coarsely(&self, steady: Duration, now: impl FnOnce() -> Timestamp) {
+    pub fn renew_unless_recently_renewed(&self, steady: Duration, now: impl FnOnce() -> Timestamp) {
         let steady_ms = steady.as_millis() as u64;
         let last = self.renewed_steady_ms.load(Ordering::Relaxed);
         if last == 0 || steady_ms.saturating_sub(last) >= RENEWAL_GRAIN_MS {
@@ -120,7 +120,7 @@ mod tests {
         let mut last = START;
         for ms in (0..1_000).step_by(7) {
             last = START.plus_ms(ms);
-            lease.renew_coarsely(Duration::from_millis(1 + ms), || last);
+            lease.renew_unless_recently_renewed(Duration::from_millis(1 + ms), || last);
         }
         assert!(!lease.is_over(last.plus_ms(LENGTH_MS)));
         assert!(lease.is_over(last.plus_ms(LENGTH_MS + RENEWAL_GRAIN_MS)));

@@ -115,7 +115,7 @@ pub fn fault(error: AttachError, name: &ParticipantName) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    use conclave_auth::{OpenRooms, Rights, Role};
+    use conclave_auth::{AccessibleRooms, Rights, Role};
     use conclave_proto::v1::ErrorReason;
     use conclave_types::Timestamp;
 
@@ -126,7 +126,7 @@ mod tests {
             project: "acme".parse().expect("a project"),
             participant: "ada".parse().expect("a participant"),
             role,
-            rooms: OpenRooms::All,
+            rooms: AccessibleRooms::All,
             rights: Rights::default(),
             expires: Timestamp(1),
         }

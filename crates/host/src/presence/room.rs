@@ -51,7 +51,7 @@ impl Attached {
         Holder { uid: self.uid, session: self.session }
     }
 
-    fn looks_like(&self, other: &Attached) -> bool {
+    fn has_same_uid_role_and_attributes(&self, other: &Attached) -> bool {
         self.uid == other.uid && self.role == other.role && self.attributes == other.attributes
     }
 }
@@ -148,7 +148,7 @@ pub struct RoomPresence {
     unpublished: BTreeMap<ParticipantName, UnpublishedChange>,
     /// Earliest time at which the next batch may be published.
     quiet_until: Timestamp,
-    /// Sessions that lost a participant, and sessions that gained one, since the last `take_moved`.
+    /// Sessions that lost a participant, and sessions that gained one, since the last `take_session_lease_changes`.
     departed: Vec<SessionId>,
     arrived: Vec<(SessionId, Arc<Lease>)>,
 }
@@ -273,7 +273,7 @@ impl RoomPresence {
 
     /// True if the room is empty, all changes are published and the batch interval has passed, so this state can be
     /// dropped.
-    pub fn is_forgettable(&self, now: Timestamp) -> bool {
+    pub fn can_be_dropped(&self, now: Timestamp) -> bool {
         self.by_name.is_empty() && self.unpublished.is_empty() && self.quiet_until <= now
     }
 
@@ -312,7 +312,7 @@ impl RoomPresence {
     }
 
     /// Returns the sessions that lost a participant since the last call, and those that gained one, with its lease.
-    pub fn take_moved(&mut self) -> (Vec<SessionId>, Vec<(SessionId, Arc<Lease>)>) {
+    pub fn take_session_lease_changes(&mut self) -> (Vec<SessionId>, Vec<(SessionId, Arc<Lease>)>) {
         (std::mem::take(&mut self.departed), std::mem::take(&mut self.arrived))
     }
 
@@ -401,7 +401,7 @@ impl RoomPresence {
         let present = self.by_name.get(name).map(|entry| &entry.attached);
         let same = match (&unpublished.last_published, present) {
             (None, None) => true,
-            (Some(last_published), Some(present)) => last_published.looks_like(present),
+            (Some(last_published), Some(present)) => last_published.has_same_uid_role_and_attributes(present),
             _ => false,
         };
         if same {

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use conclave_auth::{OpenRooms, Rights, Role};
+use conclave_auth::{AccessibleRooms, Rights, Role};
 use conclave_proto::v1::ErrorReason;
 use conclave_proto::v1::participant_change::Kind as Told;
 use conclave_types::limits::{MAX_ATTRIBUTES_BYTES, MAX_PAGE_SIZE, MAX_PARTICIPANTS, MAX_UNARY_BYTES};
@@ -23,7 +23,7 @@ fn claims(participant: &str) -> Claims {
         project: "acme".parse().expect("a project"),
         participant: participant.parse().expect("a participant"),
         role: Role::User,
-        rooms: OpenRooms::All,
+        rooms: AccessibleRooms::All,
         rights: Rights::default(),
         expires: Timestamp(u64::MAX),
     }
@@ -94,10 +94,10 @@ fn presence_change_reaches_all_watchers_except_its_author() {
     let hub = Hub::default();
     let (mut own, mut other) = (watch(&hub, Listener::Session(ADA)), watch(&hub, Listener::Session(BOB)));
     attach(&presence, "ada", Some(ADA));
-    presence.publish_due(&hub);
+    presence.expire_leases_and_publish_changes(&hub);
     assert_eq!(received_changes(&mut other), [(Told::Attached, "rooms/lab/participants/ada".into())]);
     clock.pass(OVER_MS);
-    presence.publish_due(&hub);
+    presence.expire_leases_and_publish_changes(&hub);
     assert_eq!(received_changes(&mut other), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
     assert_eq!(received_changes(&mut own), [(Told::LeaseEnded, "rooms/lab/participants/ada".into())]);
 }
@@ -107,7 +107,7 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     attach(&presence, "eve", None);
-    presence.publish_due(&hub);
+    presence.expire_leases_and_publish_changes(&hub);
     attach(&presence, "ada", Some(ADA));
     let mut other = watch(&hub, Listener::Session(BOB));
     assert_eq!(shown(&presence, Listener::Session(BOB)), ["eve"], "ada is told in the next batch");
@@ -117,7 +117,7 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     assert_eq!(names(&presence).len(), 2, "a list shows who is there");
     presence.session_left(ADA);
     clock.pass(room::BATCH_INTERVAL_MS);
-    presence.publish_due(&hub);
+    presence.expire_leases_and_publish_changes(&hub);
     assert_eq!(received_changes(&mut other), [], "she came and left");
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["eve"]);
 }
@@ -126,18 +126,18 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
 fn empty_room_has_no_presence_deadline() {
     let (clock, presence) = presence();
     let hub = Hub::default();
-    assert_eq!(presence.publish_due(&hub), None);
+    assert_eq!(presence.expire_leases_and_publish_changes(&hub), None);
     attach(&presence, "ada", Some(ADA));
-    let first = presence.publish_due(&hub).expect("a lease");
+    let first = presence.expire_leases_and_publish_changes(&hub).expect("a lease");
     assert_eq!(first, presence.time.stamp().plus_ms(OVER_MS));
     presence.session_left(ADA);
     // The change is not published yet, because changes go out in at most ten batches per second.
-    let received_changes = presence.publish_due(&hub).expect("a change to be told");
-    assert_eq!(received_changes, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
+    let deadline = presence.expire_leases_and_publish_changes(&hub).expect("a change to be told");
+    assert_eq!(deadline, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
     clock.pass(room::BATCH_INTERVAL_MS);
-    presence.publish_due(&hub);
+    presence.expire_leases_and_publish_changes(&hub);
     clock.pass(room::BATCH_INTERVAL_MS);
-    assert_eq!(presence.publish_due(&hub), None);
+    assert_eq!(presence.expire_leases_and_publish_changes(&hub), None);
     assert!(presence.rooms.lock().rooms.is_empty() && presence.sessions.read().is_empty());
 }
 
@@ -151,7 +151,7 @@ fn presence_task_is_woken_when_work_is_due_before_its_deadline() {
     assert!(!is_woken(&presence));
     attach(&presence, "ada", Some(ADA));
     assert!(is_woken(&presence));
-    presence.publish_due(&Hub::default());
+    presence.expire_leases_and_publish_changes(&Hub::default());
     clock.pass(1_000);
     presence.renew(ADA);
     assert!(!is_woken(&presence), "a renewal wakes nobody");
@@ -171,7 +171,7 @@ fn held_participant_expires_one_lease_after_release() {
     let held = presence.hold(ROOM, uid, &identity("ada")).expect("ada's own");
     for _ in 0..10 {
         clock.pass(LEASE_MS);
-        presence.publish_due(&Hub::default());
+        presence.expire_leases_and_publish_changes(&Hub::default());
     }
     drop(held);
     clock.pass(LEASE_MS - 1);
@@ -277,5 +277,5 @@ fn a_deleted_room_is_forgotten_with_its_sessions() {
     presence.renew(ADA);
     presence.session_left(ADA);
     assert!(names(&presence).is_empty() && presence.sessions.read().is_empty());
-    assert_eq!(presence.publish_due(&Hub::default()), None);
+    assert_eq!(presence.expire_leases_and_publish_changes(&Hub::default()), None);
 }

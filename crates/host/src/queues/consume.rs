@@ -206,11 +206,14 @@ impl Consumer {
         // First propose a lease of zero items, for two reasons:
         //
         // - It creates the queue if needed. If the queue is missing later, it must have been deleted.
-        // - It is applied after any lease that this consumer's previous stream still had in flight. `send_held`
+        // - It is applied after any lease that this consumer's previous stream still had in flight. `resend_held_deliveries`
         //   therefore finds the deliveries of that lease too.
         self.lease(0, self.taker().window, self.asked.create).await?;
-        stream_events::record_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed).await?;
-        if !self.send_held().await? || !self.out.send(Ok(Element::live(Revision(0), bytes::Bytes::new()))).await {
+        stream_events::record_stream_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed)
+            .await?;
+        if !self.resend_held_deliveries().await?
+            || !self.out.send(Ok(Element::live(Revision(0), bytes::Bytes::new()))).await
+        {
             return Ok(());
         }
         let (shard, leading) = (&self.at.shard, &self.at.leading);
@@ -231,7 +234,7 @@ impl Consumer {
                         return Ok(());
                     }
                     if let Some(ms @ 1..) = isolation_ms {
-                        self.wait_until_free(ms).await?;
+                        self.wait_until_no_delivery_is_held(ms).await?;
                         // Rejoin the wait list and check the queue at once, without waiting for a wake-up. The waiters
                         // ahead may still hold deliveries, and then cannot take suspects (items that may crash a
                         // consumer).
@@ -259,11 +262,15 @@ impl Consumer {
                     }
                 }
                 Availability::OnlySuspects => {
-                    let mut freed = leading.waiters.while_full(self.at.room, &self.asked.queue, &self.asked.consumer);
+                    let mut freed = leading.waiters.watch_for_free_delivery_slot(
+                        self.at.room,
+                        &self.asked.queue,
+                        &self.asked.consumer,
+                    );
                     if taker.availability(shard)? != Availability::OnlySuspects {
                         continue;
                     }
-                    place.pass_on();
+                    place.forward_wakeup();
                     tokio::select! {
                         biased;
                         () = place.woken() => {}
@@ -278,7 +285,7 @@ impl Consumer {
                     tokio::select! {
                         biased;
                         () = self.window.grown.notified() => {}
-                        is_free = freed(shard, leading, &taker, far_away()) => drop(is_free?),
+                        has_free_permit = freed(shard, leading, &taker, far_future_deadline()) => drop(has_free_permit?),
                     }
                     place = join();
                 }
@@ -287,12 +294,12 @@ impl Consumer {
     }
 
     /// Waits until the consumer holds no delivery, but not longer than `ms`.
-    async fn wait_until_free(&self, ms: u64) -> Result<(), Fault> {
+    async fn wait_until_no_delivery_is_held(&self, ms: u64) -> Result<(), Fault> {
         let FeedContext { shard, leading, room, .. } = &self.at;
         let Consume { queue, consumer, .. } = &self.asked;
         let until = Instant::now() + Duration::from_millis(ms);
         loop {
-            let mut freed = leading.waiters.while_full(*room, queue, consumer);
+            let mut freed = leading.waiters.watch_for_free_delivery_slot(*room, queue, consumer);
             let held = read::held_by(&shard.tables(), shard.group_id(), *room, queue, consumer);
             if held.map_err(broken)? == 0 {
                 return Ok(());
@@ -332,7 +339,7 @@ impl Consumer {
 
     /// Resends the deliveries that the consumer still holds from an earlier stream. Returns false if the stream was
     /// dropped.
-    async fn send_held(&self) -> Result<bool, Fault> {
+    async fn resend_held_deliveries(&self) -> Result<bool, Fault> {
         let (shard, Consume { queue, consumer, .. }) = (&self.at.shard, &self.asked);
         let participant = &self.at.claims.participant;
         let mut after = 0;
@@ -368,6 +375,6 @@ impl Consumer {
 }
 
 /// Returns a deadline so far in the future that it is never reached.
-fn far_away() -> Instant {
+fn far_future_deadline() -> Instant {
     Instant::now() + Duration::from_secs(365 * 24 * 60 * 60)
 }

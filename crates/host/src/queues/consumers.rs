@@ -60,8 +60,8 @@ impl Consumers {
         self.register(&mut self.open.lock(), id, stream)
     }
 
-    /// Ends the stream of a disconnected client and registers a placeholder instead. A newer stream of the consumer
-    /// waits until the placeholder is dropped. Returns `None` if the consumer already has a newer stream.
+    /// Ends the stream of a disconnected client and returns a registration in its place. While the caller holds that
+    /// registration's `alone` guard, a newer stream of the consumer waits. Returns `None` if the consumer already has a newer stream.
     pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<StreamRegistration> {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);

@@ -72,7 +72,7 @@ impl Tally {
     }
 
     /// Adds an entry's expired leases, expired items and dead-lettered items to the counts.
-    pub fn count_ended(&mut self, ended: Endings) {
+    pub fn count_expiries_and_dead_letters(&mut self, ended: Endings) {
         let Endings { leases, expiries, dead_lettered } = &mut self.ended;
         *leases += ended.leases;
         *expiries += ended.expiries;
@@ -145,7 +145,7 @@ pub struct ReceiverCounts {
 
 /// Queue metrics of one shard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct QueueFigures {
+pub struct ShardQueueMetrics {
     pub shard: u32,
     pub tally: Tally,
     pub takers: ReceiverCounts,

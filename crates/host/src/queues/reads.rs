@@ -26,8 +26,8 @@ pub async fn get_queue(
     name: &QueueName,
     request: v1::GetQueueRequest,
 ) -> Result<v1::GetQueueResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
-    let queue = queue_now(shard, room, room_name, name)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
+    shard.wait_for_read_consistency(request.consistency).await?;
+    let queue = current_queue_state(shard, room, room_name, name)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
     let revision = shard.room_revision(room)?.0;
     Ok(v1::GetQueueResponse { queue: Some(queue), revision })
 }
@@ -38,7 +38,7 @@ pub async fn list_queues(
     room_name: &RoomName,
     request: v1::ListQueuesRequest,
 ) -> Result<v1::ListQueuesResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let after = match request.page_token.as_str() {
         "" => None,
         token => Some(
@@ -69,9 +69,9 @@ pub async fn get_queue_stats(
     name: &QueueName,
     request: v1::GetQueueStatsRequest,
 ) -> Result<v1::GetQueueStatsResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let (tables, group, now) = (shard.snapshot_tables(), shard.group_id(), leading.time.stamp());
-    let view = queue_now(shard, room, room_name, name)?;
+    let view = current_queue_state(shard, room, room_name, name)?;
     let stats = read::queue_stats(&tables, group, room, name, now).map_err(broken)?;
     let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
     let consumers = read::consumers(&tables, group, room, name, MAX_CONSUMERS).map_err(broken)?;
@@ -110,7 +110,7 @@ pub async fn list_items(
             Some(position(token).ok_or_else(|| Fault::field_invalid("page_token", "is not one that a list returned"))?)
         }
     };
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     let (tables, group) = (shard.snapshot_tables(), shard.group_id());
     let page = read::items(&tables, group, room, name, place, after.as_deref(), (size, PAGE_BYTES));
     let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
@@ -128,7 +128,7 @@ pub async fn get_item(
     name: &QueueName,
     request: v1::GetItemRequest,
 ) -> Result<v1::GetItemResponse, Fault> {
-    shard.ready_to_read(request.consistency).await?;
+    shard.wait_for_read_consistency(request.consistency).await?;
     // Without a snapshot, the lookups could miss an item that changes its state between two of them.
     let tables = shard.snapshot_tables();
     let number = request.item;
@@ -161,7 +161,7 @@ fn position(token: &str) -> Option<Vec<u8>> {
 }
 
 /// Returns a queue's current state on this replica.
-pub fn queue_now(
+pub fn current_queue_state(
     shard: &Shard,
     room: RoomUid,
     room_name: &RoomName,

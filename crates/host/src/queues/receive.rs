@@ -82,7 +82,7 @@ pub async fn receive(
         }
         taker.check_room_exists(shard)?;
         if availability == Availability::OnlySuspects {
-            place.pass_on();
+            place.forward_wakeup();
         } else {
             place.mark_queue_empty();
         }
@@ -103,7 +103,7 @@ pub async fn freed(
     until: Instant,
 ) -> Result<bool, Fault> {
     loop {
-        let mut full = leading.waiters.while_full(taker.room, &taker.queue, &taker.consumer);
+        let mut full = leading.waiters.watch_for_free_delivery_slot(taker.room, &taker.queue, &taker.consumer);
         if taker.availability(shard)? != Availability::ConsumerIsFull {
             return Ok(true);
         }
@@ -150,7 +150,7 @@ pub fn update_wakeup_after_lease(
     match taker.availability(shard)? {
         // Items may remain that other waiters can receive, even if this consumer cannot.
         Availability::Some { .. } | Availability::OnlySuspects | Availability::ConsumerIsFull => {
-            place.mark_items_remain()
+            place.wake_next_waiter_on_drop()
         }
         Availability::Nothing => place.mark_queue_empty(),
     }
@@ -209,7 +209,7 @@ pub async fn propose_lease(
             Ok((deliveries, revision))
         }
         Outcome::Refused(refusal) => Err(refused(refusal)),
-        other => Err(faults::other_outcome("receive", &other)),
+        other => Err(faults::unexpected_outcome("receive", &other)),
     }
 }
 

@@ -25,7 +25,7 @@ const LEVEL: FeatureLevel = FeatureLevel(2);
 
 /// Records that a client started or resumed a stream. If the consumer's previous client crashed, returns only after
 /// each of its deliveries is recorded as a failed attempt.
-pub async fn record_start(
+pub async fn record_stream_start(
     shard: &Shard,
     leading: &LeaderState,
     id: &ConsumerId,
@@ -63,7 +63,7 @@ pub async fn record_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerI
     if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         record(leading, id, StreamEvent::Disconnected).await?;
     }
-    record_start(shard, leading, id, false).await
+    record_stream_start(shard, leading, id, false).await
 }
 
 fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
@@ -80,6 +80,6 @@ async fn record(leading: &LeaderState, id: &ConsumerId, event: StreamEvent) -> R
     match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refused(refusal)),
-        other => Err(faults::other_outcome("consume", &other)),
+        other => Err(faults::unexpected_outcome("consume", &other)),
     }
 }

@@ -29,7 +29,7 @@ pub struct Waiters {
     queues: Mutex<HashMap<(RoomUid, QueueName), Waiting>>,
     next_ticket: AtomicU64,
     full: Mutex<HashMap<ConsumerId, Arc<Notify>>>,
-    /// Number of wait list entries and of [`WhileFull`]s.
+    /// Number of wait list entries and of [`FreeDeliverySlotWait`]s.
     counts: Counts,
 }
 
@@ -83,11 +83,21 @@ impl Waiters {
     }
 
     /// Registers for a notification when the consumer holds fewer deliveries.
-    pub fn while_full(&self, room: RoomUid, queue: &QueueName, consumer: &str) -> WhileFull<'_> {
+    pub fn watch_for_free_delivery_slot(
+        &self,
+        room: RoomUid,
+        queue: &QueueName,
+        consumer: &str,
+    ) -> FreeDeliverySlotWait<'_> {
         let id = (room, queue.clone(), consumer.to_owned());
         let notify = self.full.lock().entry(id.clone()).or_default().clone();
         self.counts.full.fetch_add(1, Ordering::Relaxed);
-        WhileFull { waiters: self, id, freed: Some(Box::pin(notify.clone().notified_owned())), notify: Some(notify) }
+        FreeDeliverySlotWait {
+            waiters: self,
+            id,
+            freed: Some(Box::pin(notify.clone().notified_owned())),
+            notify: Some(notify),
+        }
     }
 
     /// Wakes all receives of a consumer that now holds fewer deliveries.
@@ -122,8 +132,8 @@ impl Waiters {
 
     /// Wakes the consumers of a queue that wait because they hold their maximum number of deliveries. Called after that
     /// limit was raised.
-    pub fn wake_consumers(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_full(|of, name| of == room && name == queue);
+    pub fn wake_consumers_at_limit(&self, room: RoomUid, queue: &QueueName) {
+        self.wake_consumers_at_limit_in(|of, name| of == room && name == queue);
     }
 
     /// Wakes all waiters of a deleted queue.
@@ -147,24 +157,24 @@ impl Waiters {
             }
             !is_woken
         });
-        self.wake_full(which);
+        self.wake_consumers_at_limit_in(which);
     }
 
-    fn wake_full(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
+    fn wake_consumers_at_limit_in(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
         let full = self.full.lock();
         full.iter().filter(|((room, queue, _), _)| which(*room, queue)).for_each(|(_, notify)| notify.notify_waiters());
     }
 }
 
 /// A wait for a consumer to drop below its delivery limit. Notifications after its creation are not missed.
-pub struct WhileFull<'a> {
+pub struct FreeDeliverySlotWait<'a> {
     waiters: &'a Waiters,
     id: ConsumerId,
     freed: Option<Pin<Box<OwnedNotified>>>,
     notify: Option<Arc<Notify>>,
 }
 
-impl WhileFull<'_> {
+impl FreeDeliverySlotWait<'_> {
     pub async fn freed(&mut self) {
         if let Some(freed) = &mut self.freed {
             freed.await;
@@ -172,7 +182,7 @@ impl WhileFull<'_> {
     }
 }
 
-impl Drop for WhileFull<'_> {
+impl Drop for FreeDeliverySlotWait<'_> {
     fn drop(&mut self) {
         self.waiters.counts.full.fetch_sub(1, Ordering::Relaxed);
         (self.freed, self.notify) = (None, None);
@@ -218,14 +228,14 @@ impl WaitListEntry<'_> {
 
     /// Wakes the next waiter if this waiter was woken but cannot take the ready items. This waiter keeps its position
     /// in the list.
-    pub fn pass_on(&mut self) {
+    pub fn forward_wakeup(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
             self.waiters.wake_from(self.room, &self.queue, self.ticket + 1);
         }
     }
 
     /// Records that more items are ready, so that dropping this entry wakes the next waiter.
-    pub fn mark_items_remain(&mut self) {
+    pub fn wake_next_waiter_on_drop(&mut self) {
         self.holds_wake = true;
     }
 }
@@ -323,7 +333,7 @@ mod tests {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
-        first.mark_items_remain();
+        first.wake_next_waiter_on_drop();
         drop(first);
         assert!(is_woken(&mut second));
     }
@@ -334,11 +344,11 @@ mod tests {
         let mut places = [0, 1, 2].map(|_| waiters.join(room(), &queue()));
         waiters.wake_one(room(), &queue());
         assert!(is_woken(&mut places[0]));
-        places[0].pass_on();
+        places[0].forward_wakeup();
         assert!(is_woken(&mut places[1]));
-        places[1].pass_on();
+        places[1].forward_wakeup();
         assert!(is_woken(&mut places[2]));
-        places[2].pass_on();
+        places[2].forward_wakeup();
         assert!(!places.iter_mut().any(is_woken), "no waiter is behind the last one");
         waiters.wake_one(room(), &queue());
         assert!(is_woken(&mut places[0]));
@@ -347,7 +357,7 @@ mod tests {
     #[test]
     fn full_consumer_is_woken_when_it_holds_fewer_deliveries() {
         let waiters = Waiters::default();
-        let mut full = waiters.while_full(room(), &queue(), "worker");
+        let mut full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         assert!(full.freed().now_or_never().is_none());
         waiters.wake_consumer(room(), queue(), "another".into());
         assert!(full.freed().now_or_never().is_none());
@@ -355,7 +365,7 @@ mod tests {
         assert!(full.freed().now_or_never().is_some());
         drop(full);
         assert!(waiters.full.lock().is_empty(), "nothing is kept for who is gone");
-        let mut early = waiters.while_full(room(), &queue(), "worker");
+        let mut early = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         waiters.wake_consumer(room(), queue(), "worker".into());
         assert!(early.freed().now_or_never().is_some(), "what came between the look and the wait is not missed");
     }
@@ -366,7 +376,7 @@ mod tests {
         let elsewhere = RoomUid { number: RoomNumber(2), ..room() };
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
         let mut other = waiters.join(elsewhere, &queue());
-        let mut full = waiters.while_full(room(), &queue(), "worker");
+        let mut full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         waiters.wake_room(room());
         assert!(places.iter_mut().all(is_woken));
         assert!(full.freed().now_or_never().is_some());
@@ -378,10 +388,10 @@ mod tests {
         let waiters = Waiters::default();
         let other: QueueName = "other".parse().expect("a valid name");
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
-        let mut full = ["one", "two"].map(|consumer| waiters.while_full(room(), &queue(), consumer));
+        let mut full = ["one", "two"].map(|consumer| waiters.watch_for_free_delivery_slot(room(), &queue(), consumer));
         let (mut elsewhere, mut full_elsewhere) =
-            (waiters.join(room(), &other), waiters.while_full(room(), &other, "one"));
-        waiters.wake_consumers(room(), &queue());
+            (waiters.join(room(), &other), waiters.watch_for_free_delivery_slot(room(), &other, "one"));
+        waiters.wake_consumers_at_limit(room(), &queue());
         assert!(full.iter_mut().all(|full| full.freed().now_or_never().is_some()));
         assert!(!places.iter_mut().any(is_woken));
         waiters.wake_queue(room(), &queue());
@@ -412,7 +422,7 @@ mod tests {
     fn waiter_is_counted_once_however_often_it_is_woken() {
         let waiters = Waiters::default();
         let mut place = waiters.join(room(), &queue());
-        let full = waiters.while_full(room(), &queue(), "worker");
+        let full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         waiters.wake_one(room(), &queue());
         assert!(is_woken(&mut place));
         assert_eq!(waiters.counts(), (1, 1));

@@ -45,7 +45,7 @@ impl LeaderClock {
 
     /// Returns the timestamp to use when no other voter's clock is known. It advances by the elapsed monotonic time,
     /// without correction toward a median.
-    pub fn stamp_unheard(&mut self, monotonic: Duration) -> Timestamp {
+    pub fn stamp_without_peer_clocks(&mut self, monotonic: Duration) -> Timestamp {
         self.advance(monotonic, |_| 0)
     }
 

@@ -25,7 +25,7 @@ use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
 use crate::queues::counts::ReceiverCounts;
 use crate::queues::waiters::Waiters;
-use crate::shard::level::AgreedLevel;
+use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::proposer::Proposer;
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
@@ -61,7 +61,7 @@ pub struct LeaderState {
 /// The parts of the shard and host that the leader state needs.
 pub struct LeaderDependencies {
     pub time: ShardTime,
-    pub level: AgreedLevel,
+    pub level: ClusterFeatureLevel,
     /// The earliest deadline in the shard's tables.
     pub next_due: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
@@ -117,7 +117,7 @@ impl LeaderState {
             match effect {
                 Effect::QueueReady { room, queue } => self.waiters.wake_one(room, &queue),
                 Effect::ConsumerFreed { room, queue, consumer } => self.waiters.wake_consumer(room, queue, consumer),
-                Effect::ConsumersFreed { room, queue } => self.waiters.wake_consumers(room, &queue),
+                Effect::ConsumersFreed { room, queue } => self.waiters.wake_consumers_at_limit(room, &queue),
                 Effect::QueueDeleted { room, queue } => self.waiters.wake_queue(room, &queue),
                 Effect::Changed(change) => changed.push(change),
                 Effect::SessionAttached { session, attachment, .. } => self.streams.supersede(session, attachment),

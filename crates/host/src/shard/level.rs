@@ -7,11 +7,11 @@ use conclave_types::limits::{MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 /// The cluster's feature level as this host knows it. The level never falls. This host may learn of a rise slightly
 /// later than others. That is safe: it keeps proposing commands of the older level, which all hosts still understand.
 #[derive(Clone, Default)]
-pub struct AgreedLevel(Option<TableWatch>);
+pub struct ClusterFeatureLevel(Option<TableWatch>);
 
-impl AgreedLevel {
+impl ClusterFeatureLevel {
     pub fn of(table: TableWatch) -> Self {
-        AgreedLevel(Some(table))
+        ClusterFeatureLevel(Some(table))
     }
 
     /// Returns the current level; the latest one if there is no cluster, as in single-shard tests. If the cluster's
@@ -38,7 +38,7 @@ mod tests {
 
     use super::*;
 
-    fn level_of_cluster(feature_level: FeatureLevel) -> AgreedLevel {
+    fn level_of_cluster(feature_level: FeatureLevel) -> ClusterFeatureLevel {
         let table = ClusterTable {
             cluster: ClusterUuid([9; 16]),
             revision: TableRevision(1),
@@ -52,7 +52,7 @@ mod tests {
             projects: BTreeSet::new(),
             token_keys: BTreeMap::new(),
         };
-        AgreedLevel::of(watch::channel(Some(Arc::new(table))).1)
+        ClusterFeatureLevel::of(watch::channel(Some(Arc::new(table))).1)
     }
 
     #[test]
@@ -62,6 +62,6 @@ mod tests {
         for (of_cluster, expected) in rows {
             assert_eq!(level_of_cluster(of_cluster).now(), expected);
         }
-        assert_eq!(AgreedLevel::of(watch::channel(None).1).now(), FeatureLevel::FIRST, "no table yet");
+        assert_eq!(ClusterFeatureLevel::of(watch::channel(None).1).now(), FeatureLevel::FIRST, "no table yet");
     }
 }

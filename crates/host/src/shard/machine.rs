@@ -11,7 +11,7 @@ use bytes::Bytes;
 use conclave_faults::{Bug, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
-use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, change_due};
+use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, writes_change_timers};
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
@@ -127,14 +127,14 @@ impl StateMachine for ShardMachine {
             let Applied { outcomes, effects, endings, .. } = applied.map_err(stopped)?;
             self.actions.iter().zip(&outcomes).for_each(|(action, outcome)| self.tally.count(*action, outcome));
             if is_counted {
-                self.tally.count_ended(endings);
+                self.tally.count_expiries_and_dead_letters(endings);
             }
             self.effects.extend(effects);
             replies.push(Box::new(outcomes) as Reply);
         }
         let (changed, warm) = batch.finish();
         self.warm = warm;
-        self.due_changed |= change_due(self.group, &changed);
+        self.due_changed |= writes_change_timers(self.group, &changed);
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
             match value {
@@ -165,7 +165,7 @@ impl StateMachine for ShardMachine {
         self.effects.clear();
         self.tally = Tally::default();
         self.warm = Warm::default();
-        self.signals.marks.mark_all();
+        self.signals.marks.request_sweep();
         Ok(())
     }
 }

@@ -25,7 +25,7 @@ use tracing::error;
 
 use self::anticipation::Anticipation;
 use crate::faults::{Fault, OVERLOADED_RETRY};
-use crate::shard::level::AgreedLevel;
+use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
@@ -115,21 +115,21 @@ impl Proposer {
     /// Queues a client's command and waits for its outcome. The command is delayed while the store is behind with
     /// flushes and compactions. Fails at once if the proposal queue is full.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
-        let admitted = self.write_throttle.admit(bytes_of(std::slice::from_ref(&command))).await;
+        let admitted = self.write_throttle.admit(estimated_command_bytes(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
         let room = self.room.clone().try_acquire_owned().map_err(|error| match error {
             TryAcquireError::NoPermits => ProposalFailure::Overloaded { retry_after: OVERLOADED_RETRY },
             TryAcquireError::Closed => ProposalFailure::NotLeader,
         })?;
         let outcomes = command.outcomes();
-        let mut outcomes = outcome_of(self.send(vec![command], outcomes, room, Passage::of_current())?).await?;
+        let mut outcomes = outcome_of(self.send(vec![command], outcomes, room, Passage::for_current_span())?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Proposes like [`Proposer::propose`], but waits if the proposal queue is full instead of failing. Used for the
     /// host's own commands and for commands that a session waits for.
     pub async fn propose_when_ready(&self, command: Command) -> Result<Outcome, ProposalFailure> {
-        let mut outcomes = outcome_of(self.queue(vec![command], Passage::of_current()).await?).await?;
+        let mut outcomes = outcome_of(self.queue(vec![command], Passage::for_current_span()).await?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
@@ -172,7 +172,7 @@ impl ProposerLoop {
         group: Group,
         term: LeaderTerm,
         time: Arc<ShardTime>,
-        level: AgreedLevel,
+        level: ClusterFeatureLevel,
         instruments: Arc<HostInstruments>,
         ended: CancellationToken,
     ) {
@@ -182,9 +182,9 @@ impl ProposerLoop {
         loop {
             let may_begin = match under_way.len() {
                 0 => !gathered.is_empty(),
-                others => others < ENTRIES_UNDER_WAY && gathered.fills_an_entry(),
+                others => others < ENTRIES_UNDER_WAY && gathered.is_enough_for_second_entry(),
             };
-            let may_wait = may_begin && gathered.may_wait();
+            let may_wait = may_begin && gathered.may_wait_for_send();
             let wait_until = may_wait.then(|| anticipation.wait_until(Instant::now())).flatten();
             if may_begin && wait_until.is_none() {
                 anticipation.entry_begun();
@@ -251,19 +251,21 @@ impl Gathered {
     }
 
     /// True if enough is collected to start a second entry while one is in flight.
-    fn fills_an_entry(&self) -> bool {
+    fn is_enough_for_second_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
 
     /// True if the collected commands are few and are only leases and acks. Such an entry may wait for a send to join
     /// it.
-    fn may_wait(&self) -> bool {
-        !self.fills_an_entry() && !self.is_full() && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
+    fn may_wait_for_send(&self) -> bool {
+        !self.is_enough_for_second_entry()
+            && !self.is_full()
+            && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
     }
 
     fn add(&mut self, proposal: Proposal) {
         let commands = self.commands + proposal.outcomes;
-        let bytes = self.bytes + bytes_of(&proposal.commands);
+        let bytes = self.bytes + estimated_command_bytes(&proposal.commands);
         if !self.is_empty() && (commands > MAX_BATCH_COMMANDS || bytes > MAX_BATCH_BYTES) {
             self.next = Some(proposal);
             return;
@@ -385,7 +387,7 @@ fn answer(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
 }
 
 /// Estimates the encoded size of commands: their payloads plus a fixed overhead each.
-fn bytes_of(commands: &[Command]) -> usize {
+fn estimated_command_bytes(commands: &[Command]) -> usize {
     const REST: usize = 128;
     commands.iter().map(|command| command.operation.payload_bytes() + REST).sum()
 }
@@ -418,9 +420,9 @@ mod tests {
     fn entry_batches_whole_proposals_up_to_its_command_limit() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
-        assert!(!gathered.fills_an_entry() && !gathered.is_full());
+        assert!(!gathered.is_enough_for_second_entry() && !gathered.is_full());
         gathered.add(proposal(1));
-        assert!(gathered.fills_an_entry() && !gathered.is_full());
+        assert!(gathered.is_enough_for_second_entry() && !gathered.is_full());
         gathered.add(proposal(MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1));
         gathered.add(proposal(2));
         assert!(gathered.is_full(), "the last would be one too many");
@@ -444,7 +446,7 @@ mod tests {
         let may_wait = |proposals: Vec<Proposal>| {
             let mut gathered = Gathered::default();
             proposals.into_iter().for_each(|proposal| gathered.add(proposal));
-            gathered.may_wait()
+            gathered.may_wait_for_send()
         };
         assert!(may_wait(vec![acks(1), acks(2)]));
         assert!(!may_wait(vec![acks(1), proposal(1)]));

@@ -44,16 +44,16 @@ impl VoterClocks for Alone {
     }
 }
 
-fn step_log(mut writer: LogWriter, mut syncer: LogSyncer) {
+fn spawn_log_writer_and_syncer(mut writer: LogWriter, mut syncer: LogSyncer) {
     tokio::spawn(async move { while let Step::Done = writer.step().await {} });
     tokio::spawn(async move { while let Step::Done = syncer.step().await {} });
 }
 
-async fn led_alone() -> Arc<Shard> {
+async fn start_single_replica_leader() -> Arc<Shard> {
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
     let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
-    step_log(writer, syncer);
+    spawn_log_writer_and_syncer(writer, syncer);
     let seed = ShardBuilder::new(engine, Arc::new(Workers::new(Blocking::Threads)), watch::channel(()).0);
     let (id, replica) = (ShardId(0), ReplicaId(1));
     let group = raft.open(id.group(), replica, seed.machine(id.group())).await.expect("opened");
@@ -83,7 +83,7 @@ async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalF
 
 #[tokio::test]
 async fn shard_serves_again_after_a_failed_leadership_transfer() {
-    let shard = led_alone().await;
+    let shard = start_single_replica_leader().await;
     propose_until(&shard, Result::is_ok).await;
     let refused = propose_until(&shard, |outcome| *outcome == Err(ProposalFailure::NotLeader));
     let (handed_over, ()) = tokio::join!(shard.transfer(), refused);

@@ -42,7 +42,7 @@ impl ShardTime {
         let monotonic = self.clock.monotonic();
         let mut leader = self.leader.lock();
         if others.is_empty() {
-            leader.stamp_unheard(monotonic)
+            leader.stamp_without_peer_clocks(monotonic)
         } else {
             leader.stamp(monotonic, lower_median(self.applied, self.clock.wall(), others))
         }
@@ -51,7 +51,7 @@ impl ShardTime {
 
 /// Returns the distance of this node's wall clock from the voters' median, if it exceeds the tolerance for a new
 /// leader.
-pub fn skewed_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
+pub fn clock_skew_beyond_tolerance_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
     let wall = clock.wall();
     let median = lower_median(applied, wall, voters.others());
     let distance = wall.since_ms(median).max(median.since_ms(wall));
@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn only_the_outlier_of_three_clocks_is_reported_as_skewed() {
-        let skewed = |wall, others: &[u64]| skewed_ms(Timestamp(0), &Fixed(wall), &Heard(others.to_vec()));
+        let skewed =
+            |wall, others: &[u64]| clock_skew_beyond_tolerance_ms(Timestamp(0), &Fixed(wall), &Heard(others.to_vec()));
         assert_eq!(skewed(7_200_000, &[1_000, 1_100]), Some(7_198_900));
         assert_eq!(skewed(1_000, &[7_200_000, 1_100]), None);
         assert_eq!(skewed(1_000, &[]), None);
@@ -134,7 +135,8 @@ mod tests {
 
     #[test]
     fn of_two_clocks_the_one_behind_the_applied_time_is_reported_as_skewed() {
-        let skewed = |wall, other| skewed_ms(Timestamp(8_000_000), &Fixed(wall), &Heard(vec![other]));
+        let skewed =
+            |wall, other| clock_skew_beyond_tolerance_ms(Timestamp(8_000_000), &Fixed(wall), &Heard(vec![other]));
         assert_eq!(skewed(8_010_000, 810_000), None);
         assert_eq!(skewed(810_000, 8_010_000), Some(7_200_000));
     }

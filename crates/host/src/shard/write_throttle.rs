@@ -36,7 +36,7 @@ impl WriteThrottle {
 
     /// Waits until a write of size `bytes` may be proposed, or refuses it.
     pub async fn admit(&self, bytes: usize) -> Result<(), Overloaded> {
-        let wait = wait_for(bytes, self.engine.pressure());
+        let wait = throttle_delay(bytes, self.engine.pressure());
         if wait > LONGEST_WAIT {
             self.instruments.writes_refused.add(1);
             return Err(Overloaded { retry_after: wait.min(LONGEST_RETRY) });
@@ -50,7 +50,7 @@ impl WriteThrottle {
 
     /// Returns how long to stop reading from a session that has just sent `bytes`.
     pub fn pause_after(&self, bytes: usize) -> Duration {
-        let pause = wait_for(bytes, self.engine.pressure()).min(LONGEST_WAIT);
+        let pause = throttle_delay(bytes, self.engine.pressure()).min(LONGEST_WAIT);
         if !pause.is_zero() {
             self.instruments.writes_slowed.record_time(pause);
         }
@@ -58,7 +58,7 @@ impl WriteThrottle {
     }
 }
 
-fn wait_for(bytes: usize, pressure: f64) -> Duration {
+fn throttle_delay(bytes: usize, pressure: f64) -> Duration {
     let wait_ms = bytes as f64 * WAIT_MS_PER_BYTE * (STEEPNESS * pressure.clamp(0.0, 2.0)).exp_m1();
     // Skip waits below 1 ms, which is the timer's resolution.
     if wait_ms < 1.0 { Duration::ZERO } else { Duration::from_secs_f64(wait_ms / 1e3) }
@@ -70,15 +70,18 @@ mod tests {
 
     #[test]
     fn writes_are_not_delayed_without_store_pressure() {
-        assert_eq!(wait_for(64 << 20, 0.0), Duration::ZERO);
+        assert_eq!(throttle_delay(64 << 20, 0.0), Duration::ZERO);
     }
 
     #[test]
     fn writes_wait_in_proportion_to_their_bytes_and_longer_with_more_pressure() {
-        let (small, large) = (wait_for(64 << 10, 0.5), wait_for(640 << 10, 0.5));
+        let (small, large) = (throttle_delay(64 << 10, 0.5), throttle_delay(640 << 10, 0.5));
         assert!(large.abs_diff(10 * small) < Duration::from_micros(1), "{small:?} {large:?}");
-        let waits = [0.1, 0.3, 0.5, 0.7, 0.9, 1.0, 1.5].map(|pressure| wait_for(64 << 10, pressure));
+        let waits = [0.1, 0.3, 0.5, 0.7, 0.9, 1.0, 1.5].map(|pressure| throttle_delay(64 << 10, pressure));
         assert!(waits.is_sorted() && waits[0] < Duration::from_millis(2) && waits[5] > LONGEST_WAIT, "{waits:?}");
-        assert!(wait_for(256, 1.0) < Duration::from_millis(5), "a small write passes where large ones are refused");
+        assert!(
+            throttle_delay(256, 1.0) < Duration::from_millis(5),
+            "a small write passes where large ones are refused"
+        );
     }
 }

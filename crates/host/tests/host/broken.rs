@@ -16,7 +16,7 @@ const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
 /// Waits until a host's replica stores items, then corrupts the packs (records of several items) that hold them. Packs
 /// are chosen because a delivery reads them from the store. Corruption of a cached record would go unnoticed.
-async fn break_packs(cluster: &Cluster, host: usize, group: GroupId) {
+async fn corrupt_stored_items(cluster: &Cluster, host: usize, group: GroupId) {
     let [high, low] = group.0.to_be_bytes();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };
     let is_pack = |key: &[u8]| key.get(AFTER_ROOM) == Some(&0x3e);
@@ -58,7 +58,7 @@ async fn corrupt_follower_stops_and_reports_why_while_the_shard_keeps_serving() 
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     let broken = (leader + 1) % 3;
     ada.send(items(JOBS, &["one"])).await.expect("served");
-    break_packs(&cluster, broken, cluster.shard_of("lab").group()).await;
+    corrupt_stored_items(&cluster, broken, cluster.shard_of("lab").group()).await;
     let leased = ada.receive(receive_request(JOBS, Duration::ZERO, LEASE)).await.expect("two of three are enough");
     assert_eq!(leased.len(), 1);
     let reason = stopped_reason(&cluster, broken).await;
@@ -78,13 +78,14 @@ async fn corrupt_leader_is_replaced_by_another_replica() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     ada.send(items(JOBS, &["before"])).await.expect("served");
-    break_packs(&cluster, leader, cluster.shard_of("lab").group()).await;
+    corrupt_stored_items(&cluster, leader, cluster.shard_of("lab").group()).await;
     let unanswered = ada.receive(receive_request(JOBS, Duration::ZERO, LEASE)).await;
     assert!(unanswered.is_err(), "answered by what it could not apply: {unanswered:?}");
     stopped_reason(&cluster, leader).await;
-    let (_, sent) = cluster.at_any_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["after"])).await).await;
+    let (_, sent) =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["after"])).await).await;
     sent.expect("another leads");
-    let (caller, queue) = cluster.at_any_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
+    let (caller, queue) = cluster.retry_on_current_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
     // The unanswered receive may or may not have leased an item; everything else must be unchanged.
     let queue = queue.expect("a read");
     assert!(queue.size == 2 && queue.leased_count <= 1, "{queue:?}");

@@ -294,7 +294,7 @@ pub fn send(queue: &str, body: &str) -> Asked {
 }
 
 /// Builds a send of `count` items of `item_bytes` each, for flow-control tests.
-pub fn send_bytes(queue: &str, item_bytes: usize, count: usize) -> Asked {
+pub fn send_frame_of_size(queue: &str, item_bytes: usize, count: usize) -> Asked {
     let item = v1::NewItem { body: vec![b'x'; item_bytes].into(), ..Default::default() };
     Asked::SendItems(v1::SendItemsRequest { parent: queue.into(), items: vec![item; count], ..Default::default() })
 }

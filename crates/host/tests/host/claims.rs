@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_auth::{Claims, OpenRooms, QueueRights, Queues, Rights, RoomRights};
+use conclave_auth::{AccessibleRooms, Claims, QueueRights, Queues, Rights, RoomRights};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::Timestamp;
 use tonic::Request;
@@ -14,25 +14,25 @@ const JOBS: &str = "rooms/lab/queues/jobs";
 
 async fn with_room() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     (cluster, ada)
 }
 
-fn get_lab() -> v1::GetRoomRequest {
+fn get_lab_room_request() -> v1::GetRoomRequest {
     v1::GetRoomRequest { name: "rooms/lab".into(), ..Default::default() }
 }
 
 #[tokio::test]
 async fn calls_without_genuine_claims_are_refused() {
     let (cluster, ada) = with_room().await;
-    let missing = ada.rooms().get_room(Request::new(get_lab())).await.unwrap_err();
+    let missing = ada.rooms().get_room(Request::new(get_lab_room_request())).await.unwrap_err();
     assert_eq!(reason(&missing), ErrorReason::TokenMissing);
 
     let mut changed = ada.signed();
     changed[10] ^= 1;
     for forged in [changed, b"not claims".to_vec(), Vec::new()] {
-        let refused = ada.rooms().get_room(with_claims(get_lab(), &forged)).await.unwrap_err();
+        let refused = ada.rooms().get_room(with_claims(get_lab_room_request(), &forged)).await.unwrap_err();
         assert_eq!(reason(&refused), ErrorReason::TokenInvalid);
     }
     let stranger = ada.with_secret([9; 32]);
@@ -41,7 +41,7 @@ async fn calls_without_genuine_claims_are_refused() {
 
     let signed_before = ada.signed();
     cluster.clock(0).advance(Duration::from_secs(120));
-    let refused = ada.rooms().get_room(with_claims(get_lab(), &signed_before)).await.unwrap_err();
+    let refused = ada.rooms().get_room(with_claims(get_lab_room_request(), &signed_before)).await.unwrap_err();
     assert_eq!(reason(&refused), ErrorReason::TokenExpired);
     assert!(ada.get_room("lab").await.is_ok());
 }
@@ -58,7 +58,7 @@ async fn signed_claims_are_refused_after_the_participants_token_expires() {
 async fn request_outside_the_claims_is_refused_without_effect() {
     let (cluster, ada) = with_room().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
-    let elsewhere = OpenRooms::One("office".parse().unwrap());
+    let elsewhere = AccessibleRooms::One("office".parse().unwrap());
     let elsewhere = ada.claiming(Claims { rooms: elsewhere, ..cluster.claims("bob") });
     assert_eq!(refusal(elsewhere.get_room("lab").await), ErrorReason::ScopeMissing);
     assert_eq!(refusal(elsewhere.begin("lab").await), ErrorReason::ScopeMissing);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use conclave_auth::{Claims, OpenRooms, Rights, Role};
+use conclave_auth::{AccessibleRooms, Claims, Rights, Role};
 use conclave_cluster::{
     ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, LeaderHint, MetaClient, Origin,
     ShardState, TableClient, TableWatch,
@@ -127,7 +127,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a cluster and waits until all shards are active.
     pub async fn start(founding: ClusterConfig) -> Cluster {
-        let mut cluster = Cluster::not_started(founding);
+        let mut cluster = Cluster::configure_without_starting(founding);
         for host in 0..cluster.seeds.len() {
             cluster.start_host(host).await;
         }
@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// Configures a cluster's hosts without starting them.
-    pub fn not_started(founding: ClusterConfig) -> Cluster {
+    pub fn configure_without_starting(founding: ClusterConfig) -> Cluster {
         let bind = |_| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
             listener.set_nonblocking(true).expect("a socket that does not block");
@@ -178,7 +178,7 @@ impl Cluster {
     /// Waits until this host's table shows every shard as active.
     pub async fn active(&self, host: usize) -> Arc<ClusterTable> {
         let table = self.running[host].as_ref().expect("a running host").host.table();
-        table_where(table, |table| table.shards.iter().all(|shard| shard.state == ShardState::Active)).await
+        wait_for_table_where(table, |table| table.shards.iter().all(|shard| shard.state == ShardState::Active)).await
     }
 
     /// Kills a host like a power failure: unsynced writes are lost.
@@ -270,7 +270,7 @@ impl Cluster {
 
     /// Retries a call on the current leader until the result is not UNAVAILABLE, as a gateway does. Returns the result
     /// and the caller that got it.
-    pub async fn at_any_leader<T>(
+    pub async fn retry_on_current_leader<T>(
         &self,
         room: &str,
         participant: &str,
@@ -280,7 +280,7 @@ impl Cluster {
         let tries = async {
             loop {
                 leaders.borrow_and_update();
-                let caller = self.at_leader(room, participant).await;
+                let caller = self.caller_at_leader(room, participant).await;
                 match call(&caller).await {
                     Err(status) if status.code() == Code::Unavailable => {}
                     answer => return (caller, answer),
@@ -294,7 +294,8 @@ impl Cluster {
 
     /// Creates a room if it is missing. Returns the host that leads it, the term, and a caller connected to that host.
     pub async fn with_room(&self, room: &str, participant: &str) -> (usize, u64, Caller) {
-        let (caller, _) = self.at_any_leader(room, participant, async |caller| caller.create_room(room).await).await;
+        let (caller, _) =
+            self.retry_on_current_leader(room, participant, async |caller| caller.create_room(room).await).await;
         let (leader, term) = self.leader(room).await;
         (leader, term, caller)
     }
@@ -305,7 +306,7 @@ impl Cluster {
             project: self.seeds[0].founding.project.clone(),
             participant: participant.parse().expect("a participant name"),
             role: Role::User,
-            rooms: OpenRooms::All,
+            rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(u64::MAX),
         }
@@ -313,14 +314,14 @@ impl Cluster {
 
     /// Returns a caller that acts as a gateway to one host, for a participant with all permissions.
     pub async fn caller(&self, host: usize, participant: &str) -> Caller {
-        let table = table_where(self.table(), |_| true).await;
+        let table = wait_for_table_where(self.table(), |_| true).await;
         let secret = table.secret.bytes().try_into().expect("32 bytes");
         let seed = &self.seeds[host];
         Caller::connect(&seed.address, secret, self.claims(participant), seed.clock.clone())
     }
 
     /// Returns a caller connected to the host that leads a room's shard.
-    pub async fn at_leader(&self, room: &str, participant: &str) -> Caller {
+    pub async fn caller_at_leader(&self, room: &str, participant: &str) -> Caller {
         let (leader, _) = self.leader(room).await;
         self.caller(leader, participant).await
     }
@@ -336,7 +337,7 @@ pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     timeout(PATIENCE, looks).await.unwrap_or_else(|_| panic!("never happened: {what}"));
 }
 
-async fn table_where(mut table: TableWatch, holds: impl Fn(&ClusterTable) -> bool) -> Arc<ClusterTable> {
+async fn wait_for_table_where(mut table: TableWatch, holds: impl Fn(&ClusterTable) -> bool) -> Arc<ClusterTable> {
     let found = table.wait_for(|table| table.as_deref().is_some_and(&holds));
     let found = timeout(PATIENCE, found).await.expect("the table never came to this");
     found.expect("the table is watched").clone().expect("just seen")
@@ -373,19 +374,19 @@ impl HostState {
             };
             let incoming = listener.expect("the host's own port").into();
             let parts = HostParts { folder, engine, clock, incoming, blocking: Blocking::Threads };
-            Host::start(options, parts, step_log).await
+            Host::start(options, parts, spawn_log_writer_and_syncer).await
         });
         let host = started.await.expect("the start does not panic").expect("the host starts");
         Running { host, runtime: Some(runtime) }
     }
 }
 
-fn step_log(mut writer: LogWriter, mut syncer: LogSyncer) {
-    tokio::spawn(async move { while goes_on(writer.step().await) {} });
-    tokio::spawn(async move { while goes_on(syncer.step().await) {} });
+fn spawn_log_writer_and_syncer(mut writer: LogWriter, mut syncer: LogSyncer) {
+    tokio::spawn(async move { while should_run_next_step(writer.step().await) {} });
+    tokio::spawn(async move { while should_run_next_step(syncer.step().await) {} });
 }
 
-fn goes_on(step: Step) -> bool {
+fn should_run_next_step(step: Step) -> bool {
     match step {
         Step::Done => true,
         Step::Closed => false,

@@ -9,7 +9,7 @@ mod reading;
 mod versions;
 
 use bytes::{Bytes, BytesMut};
-use conclave_auth::{Claims, Rights, SyncPath, SyncRights};
+use conclave_auth::{Claims, GrantedPath, PathRights, Rights};
 use conclave_document::Replica;
 use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::open_document_response::Body;
@@ -113,7 +113,7 @@ impl Opened {
     }
 
     /// Applies streamed updates until the replica's text equals `text`.
-    async fn until_text(&mut self, replica: &mut Replica, text: &str) {
+    async fn apply_updates_until_text_is(&mut self, replica: &mut Replica, text: &str) {
         while replica.text(TEXT) != text {
             let Body::EventBatch(batch) = self.next().await.unwrap() else { continue };
             batch.events().unwrap().into_iter().for_each(|event| self.take(event, replica));
@@ -146,7 +146,7 @@ fn clocks(state_vector: &[u8]) -> Clocks {
 /// Starts a single-host cluster with one room, and returns a caller for it.
 async fn lab() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     (cluster, ada)
 }
@@ -186,7 +186,7 @@ async fn open_document_stream_receives_updates_pushed_by_others() {
         ada.push(NOTES, author.insert(TEXT, text.len() as u32, word).unwrap()).await.unwrap();
         text.push_str(word);
         if index % 2 == 1 {
-            opened.until_text(&mut reader, &text).await;
+            opened.apply_updates_until_text_is(&mut reader, &text).await;
         }
     }
 }
@@ -251,8 +251,8 @@ async fn token_grants_access_only_to_the_document_paths_it_names() {
     for path in ["notes/a", "notes/b", "private/a", "shown"] {
         ada.push(&name(path), replica(1).insert(TEXT, 0, path).unwrap()).await.unwrap();
     }
-    let granted = |(pattern, read_only): (&str, bool)| SyncPath { pattern: pattern.into(), read_only };
-    let sync = SyncRights::Paths([("notes/*", false), ("shown", true)].map(granted).into());
+    let granted = |(pattern, read_only): (&str, bool)| GrantedPath { pattern: pattern.into(), read_only };
+    let sync = PathRights::Paths([("notes/*", false), ("shown", true)].map(granted).into());
     let bob = ada.claiming(Claims { rights: Rights { sync, ..Default::default() }, ..cluster.claims("bob") });
     let (first, token) = bob.list_paths(2, "").await;
     assert_eq!((first, token.as_str()), (vec!["notes/a".into(), "notes/b".into()], "notes/b"));

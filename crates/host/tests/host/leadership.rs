@@ -11,8 +11,9 @@ use crate::cluster::{Cluster, THREE_HOSTS};
 const JOBS: &str = "rooms/lab/queues/jobs";
 
 /// Resumes a session on the current leader.
-async fn resume_anywhere(cluster: &Cluster, session: &Stream, sent: u64) -> (Caller, Stream) {
-    let resumed = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), sent).await);
+async fn resume_on_current_leader(cluster: &Cluster, session: &Stream, sent: u64) -> (Caller, Stream) {
+    let resumed =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), sent).await);
     let (ada, stream) = resumed.await;
     (ada, stream.expect("the session is taken up"))
 }
@@ -33,7 +34,7 @@ async fn stored_results_for_retries_survive_a_leader_change() {
 
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
-    let (ada, mut again) = resume_anywhere(&cluster, &session, 11).await;
+    let (ada, mut again) = resume_on_current_leader(&cluster, &session, 11).await;
     assert!(again.welcome.resumed);
     for sequence in 1..=10 {
         again.ask(sequence, send(JOBS, "once"));
@@ -70,7 +71,7 @@ async fn frames_resent_after_a_leader_crash_are_applied_exactly_once() {
     }
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
-    let (ada, mut again) = resume_anywhere(&cluster, &session, frames).await;
+    let (ada, mut again) = resume_on_current_leader(&cluster, &session, frames).await;
     for sequence in 1..=frames {
         again.ask(sequence, send(JOBS, &sequence.to_string()));
     }
@@ -99,7 +100,7 @@ async fn draining_hands_leadership_over_within_a_second_and_sends_streams_to_the
     assert_eq!(session.end().await, ErrorReason::NotLeader);
     assert_eq!(waiting.end().await, ErrorReason::NotLeader);
 
-    let (ada, mut again) = resume_anywhere(&cluster, &session, 1).await;
+    let (ada, mut again) = resume_on_current_leader(&cluster, &session, 1).await;
     again.ask(1, send(JOBS, "once"));
     assert_eq!(again.sent(1).await, outcome);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 1);
@@ -114,7 +115,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     session.sent(1).await;
     cluster.kill(first).await;
     let (second, second_term) = cluster.next_leader("lab", term).await;
-    let (_, mut again) = resume_anywhere(&cluster, &session, 1).await;
+    let (_, mut again) = resume_on_current_leader(&cluster, &session, 1).await;
     again.ask(2, send(JOBS, "meanwhile"));
     again.sent(2).await;
 
@@ -122,7 +123,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     cluster.start_host(first).await;
     let third = 3 - first - second;
     cluster.kill(third).await;
-    let (_, mut last) = resume_anywhere(&cluster, &again, 2).await;
+    let (_, mut last) = resume_on_current_leader(&cluster, &again, 2).await;
     last.ask(3, send(JOBS, "after"));
     assert_eq!(last.sent(3).await.first_item, 3);
     // The restarted host also serves when the leader is killed too.
@@ -131,7 +132,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     assert!(present_term >= second_term);
     cluster.kill(present).await;
     cluster.next_leader("lab", present_term).await;
-    let (ada, _stream) = resume_anywhere(&cluster, &last, 3).await;
+    let (ada, _stream) = resume_on_current_leader(&cluster, &last, 3).await;
     let taken = ada.receive(receive_request(JOBS, Duration::ZERO, Duration::from_secs(30))).await.unwrap();
     assert_eq!(ids(&taken), [(1, 1)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 3);

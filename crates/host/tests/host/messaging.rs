@@ -60,12 +60,12 @@ fn heard(event: v1::Event) -> Heard {
 
 impl Stream {
     async fn heard(&mut self) -> Heard {
-        let [heard] = self.heard_all().await;
+        let [heard] = self.read_ephemeral_messages().await;
         heard
     }
 
     /// Reads `COUNT` messages, across any number of frames.
-    async fn heard_all<const COUNT: usize>(&mut self) -> [Heard; COUNT] {
+    async fn read_ephemeral_messages<const COUNT: usize>(&mut self) -> [Heard; COUNT] {
         let mut all = Vec::new();
         while all.len() < COUNT {
             let frame = self.next().await.unwrap();
@@ -76,7 +76,7 @@ impl Stream {
         all.try_into().expect("no more than were sent")
     }
 
-    async fn handed_over(&mut self, sequence: u64) -> v1::SendEphemeralResponse {
+    async fn read_send_ephemeral_reply(&mut self, sequence: u64) -> v1::SendEphemeralResponse {
         match self.reply(sequence).await {
             Body::SendEphemeral(response) => response,
             other => panic!("frame {sequence} was answered with {other:?}"),
@@ -136,27 +136,27 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
     let mut eve = listening(&caller, &cluster, "eve").await;
 
     ada.ask(3, Asked::SendEphemeral(ephemeral(&[], "to all")));
-    let all = ada.handed_over(3).await;
+    let all = ada.read_send_ephemeral_reply(3).await;
     assert_eq!((all.receiver_count, all.lane(), all.missing.len()), (2, Lane::Ephemeral, 0));
     for session in [&mut bob, &mut eve] {
         assert_eq!(session.heard().await, ("ada".into(), "to all".into(), vec![]));
     }
 
     ada.ask(4, Asked::SendEphemeral(ephemeral(&["eve"], "to one")));
-    assert_eq!(ada.handed_over(4).await.receiver_count, 1);
+    assert_eq!(ada.read_send_ephemeral_reply(4).await.receiver_count, 1);
     ada.ask(5, Asked::SendEphemeral(ephemeral(&["eve", "bob", "dan", "eve"], "to several")));
-    let several = ada.handed_over(5).await;
+    let several = ada.read_send_ephemeral_reply(5).await;
     assert_eq!((several.receiver_count, several.missing), (2, vec!["dan".to_owned()]));
     let to_several = ("ada".into(), "to several".into(), vec!["bob".into(), "eve".into()]);
     let to_one = ("ada".into(), "to one".into(), vec!["eve".into()]);
     assert_eq!(bob.heard().await, to_several);
-    assert_eq!(eve.heard_all().await, [to_one, to_several]);
+    assert_eq!(eve.read_ephemeral_messages().await, [to_one, to_several]);
 
     ada.ask(6, Asked::SendEphemeral(ephemeral(&["dan"], "to nobody")));
     assert_eq!(ada.refused(6).await, ErrorReason::ParticipantNotFound);
     // Ada must not receive her own messages. To check this, Bob sends one, which must be the next that she receives.
     bob.ask(3, Asked::SendEphemeral(ephemeral(&["ada"], "hello")));
-    assert_eq!(bob.handed_over(3).await.receiver_count, 1);
+    assert_eq!(bob.read_send_ephemeral_reply(3).await.receiver_count, 1);
     assert_eq!(ada.heard().await, ("bob".into(), "hello".into(), vec!["ada".into()]));
 }
 

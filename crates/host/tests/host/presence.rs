@@ -178,15 +178,15 @@ async fn presence_watcher_gets_a_snapshot_and_then_changes() {
 #[tokio::test]
 async fn a_client_whose_stream_breaks_disappears_when_its_lease_ends_and_not_before() {
     // Two cases: the client goes silent, or its gateway resets the stream.
-    disappears_with_its_lease(|session| Box::new(session.cut())).await;
-    disappears_with_its_lease(|session| {
+    assert_participant_is_removed_at_lease_expiry(|session| Box::new(session.cut())).await;
+    assert_participant_is_removed_at_lease_expiry(|session| {
         session.reset();
         Box::new(())
     })
     .await;
 }
 
-async fn disappears_with_its_lease(cut: fn(Stream) -> Box<dyn Send>) {
+async fn assert_participant_is_removed_at_lease_expiry(cut: fn(Stream) -> Box<dyn Send>) {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let bob = ada.claiming(cluster.claims("bob"));
@@ -282,7 +282,8 @@ async fn new_leader_has_no_participants_until_sessions_reattach() {
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
 
-    let resumed = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), 1).await).await;
+    let resumed =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), 1).await).await;
     let (ada, stream) = resumed;
     let mut stream = stream.unwrap();
     assert!(ada.present().await.is_empty());

@@ -36,7 +36,7 @@ const LONG_LEASE: Duration = Duration::from_secs(12 * 60 * 60);
 /// Starts a cluster with a room in which [`JOBS`] has these settings.
 async fn with_queue(settings: v1::QueueSettings) -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     ada.create_queue(JOBS, settings).await.unwrap();
     (cluster, ada)
@@ -50,7 +50,7 @@ fn item(body: &str) -> v1::NewItem {
     v1::NewItem { body: Bytes::copy_from_slice(body.as_bytes()), ..Default::default() }
 }
 
-fn of_group(group: &str, body: &str) -> v1::NewItem {
+fn item_in_group(group: &str, body: &str) -> v1::NewItem {
     v1::NewItem { group: group.into(), ..item(body) }
 }
 
@@ -58,7 +58,7 @@ fn batch(queue: &str, items: Vec<v1::NewItem>) -> v1::SendItemsRequest {
     v1::SendItemsRequest { parent: queue.into(), items, ..Default::default() }
 }
 
-fn up_to(queue: &str, max_items: u32) -> v1::ReceiveItemsRequest {
+fn receive_request_for_up_to(queue: &str, max_items: u32) -> v1::ReceiveItemsRequest {
     v1::ReceiveItemsRequest { max_items, ..receive_request(queue, NO_WAIT, LONG_LEASE) }
 }
 
@@ -130,7 +130,7 @@ impl Caller {
         assert!(results.iter().all(|result| *result == AckResult::Acked), "{results:?}");
     }
 
-    async fn take_one(&self, consumer: &str) -> Vec<v1::Delivery> {
+    async fn receive_one_as(&self, consumer: &str) -> Vec<v1::Delivery> {
         let deliveries = self.receive(by(consumer, receive_request(JOBS, NO_WAIT, LONG_LEASE))).await.unwrap();
         assert_eq!(deliveries.len(), 1, "nothing for {consumer}");
         deliveries

@@ -42,7 +42,7 @@ impl Writer {
     }
 
     /// Waits until `more` further writes are acknowledged.
-    async fn goes_on(&self, more: u64) {
+    async fn wait_for_more_writes(&self, more: u64) {
         let wanted = self.acknowledged.load(Ordering::SeqCst) + more;
         eventually("writes go on", || self.acknowledged.load(Ordering::SeqCst) >= wanted).await;
     }
@@ -116,7 +116,7 @@ fn replica(status: &GetHostStatusResponse, group: GroupId) -> Option<&ShardStatu
 
 /// Asserts that the queue holds each acknowledged write exactly once.
 async fn holds(cluster: &Cluster, written: u64) {
-    let (_, queue) = cluster.at_any_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
+    let (_, queue) = cluster.retry_on_current_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
     assert_eq!(queue.expect("the queue is there").size, written);
 }
 
@@ -125,12 +125,12 @@ async fn lost_replicas_are_rebuilt_under_new_ids_while_the_others_serve() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     let before = cluster.active(0).await;
     let writer = Writer::start(&cluster).await;
-    writer.goes_on(20).await;
+    writer.wait_for_more_writes(20).await;
     let (leader, _) = cluster.leader("lab").await;
     let lost = (leader + 1) % 3;
 
     cluster.lose_store(lost).await;
-    writer.goes_on(20).await;
+    writer.wait_for_more_writes(20).await;
     cluster.start_host(lost).await;
     let after = rebuilt(&cluster, lost, 2).await;
     let node = after.nodes.values().find(|node| node.store == 2).expect("the lost node").node;
@@ -140,11 +140,11 @@ async fn lost_replicas_are_rebuilt_under_new_ids_while_the_others_serve() {
         assert!(new.replica > old.replica && new.replica >= before.next_replica, "{old:?} {new:?}");
         assert_eq!((new.store, shard.epoch), (2, Epoch(2)));
     }
-    writer.goes_on(20).await;
+    writer.wait_for_more_writes(20).await;
 
     // From here on, every commit needs the rebuilt replicas.
     cluster.kill((lost + 1) % 3).await;
-    writer.goes_on(20).await;
+    writer.wait_for_more_writes(20).await;
     let written = writer.end().await;
     holds(&cluster, written).await;
 }
@@ -153,12 +153,12 @@ async fn lost_replicas_are_rebuilt_under_new_ids_while_the_others_serve() {
 async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     let writer = Writer::start(&cluster).await;
-    writer.goes_on(10).await;
+    writer.wait_for_more_writes(10).await;
     let lost = meta_leader(&cluster, &[0, 1, 2]).await;
     cluster.lose_store(lost).await;
     cluster.start_host(lost).await;
     rebuilt(&cluster, lost, 2).await;
-    writer.goes_on(10).await;
+    writer.wait_for_more_writes(10).await;
 
     // Restart the rebuilt host: it must reopen the new replicas that it recorded in its store. Then kill another host,
     // so that these replicas are needed for a majority.
@@ -167,7 +167,7 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     let table = rebuilt(&cluster, lost, 2).await;
     assert!(table.shards.iter().all(|shard| shard.epoch == Epoch(2)), "a restart replaces nothing");
     cluster.kill((lost + 1) % 3).await;
-    writer.goes_on(10).await;
+    writer.wait_for_more_writes(10).await;
     meta_leader(&cluster, &[lost, (lost + 2) % 3]).await;
     let written = writer.end().await;
     holds(&cluster, written).await;
@@ -192,13 +192,13 @@ async fn cluster_survives_losing_each_store_in_turn() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     let writer = Writer::start(&cluster).await;
     for (lost, store, epoch) in [(0, 2, 2), (0, 3, 3), (1, 2, 4), (2, 2, 5)] {
-        writer.goes_on(10).await;
+        writer.wait_for_more_writes(10).await;
         cluster.lose_store(lost).await;
         cluster.start_host(lost).await;
         let table = rebuilt(&cluster, lost, store).await;
         assert!(table.shards.iter().all(|shard| shard.epoch == Epoch(epoch)));
     }
-    writer.goes_on(10).await;
+    writer.wait_for_more_writes(10).await;
     let written = writer.end().await;
     holds(&cluster, written).await;
 }

@@ -18,7 +18,7 @@ const LONG_LEASE: Duration = Duration::from_secs(12 * 60 * 60);
 /// A cluster with a room and its empty queue.
 async fn with_queue() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     assert!(ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap().is_empty());
     (cluster, ada)

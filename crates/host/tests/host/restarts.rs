@@ -22,7 +22,7 @@ async fn cut_power(cluster: &mut Cluster) {
 #[tokio::test]
 async fn everything_acknowledged_outlives_a_power_cut() {
     let mut cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     let mut outcomes = Vec::new();
@@ -38,7 +38,7 @@ async fn everything_acknowledged_outlives_a_power_cut() {
     let by_id = ada.send(named.clone()).await.unwrap();
 
     cut_power(&mut cluster).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     assert_eq!(ada.send(named).await.unwrap(), by_id);
     let queue = ada.queue(JOBS).await.unwrap();
     assert_eq!((queue.ready_count, queue.leased_count), (19, 1));
@@ -62,7 +62,7 @@ async fn everything_acknowledged_outlives_a_power_cut() {
 #[tokio::test]
 async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     let mut cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, send(JOBS, "work"));
@@ -73,7 +73,7 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     // Advance past the lease and past the session's ten-minute expiry.
     cluster.clock(0).advance(Duration::from_secs(11 * 60));
     cut_power(&mut cluster).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     let again = ada.receive(receive_request(JOBS, LONG, lease)).await.unwrap();
     assert_eq!(ids(&again), [(1, 2)]);
     assert_eq!(ada.ack(JOBS, &[id(&taken[0])]).await.unwrap(), [AckResult::Stale]);
@@ -91,7 +91,7 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
 #[tokio::test]
 async fn power_failure_during_sends_loses_no_acknowledged_item() {
     let mut cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     for sequence in 1..=500 {
@@ -103,7 +103,7 @@ async fn power_failure_during_sends_loses_no_acknowledged_item() {
     }
 
     cut_power(&mut cluster).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     let mut again = ada.resume("lab", session.token(), 500).await.unwrap();
     for sequence in 1..=500 {
         again.ask(sequence, send(JOBS, &format!("work {sequence}")));

@@ -14,7 +14,7 @@ const JOBS: &str = "rooms/lab/queues/jobs";
 #[tokio::test]
 async fn deleting_a_room_ends_its_streams_and_frees_its_name() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     let old = ada.create_room("lab").await.unwrap().room.unwrap();
     assert_eq!(refusal(ada.create_room("lab").await), ErrorReason::RoomExists);
     ada.send(items(JOBS, &["of the old room"])).await.unwrap();
@@ -41,9 +41,9 @@ async fn deleting_a_room_ends_its_streams_and_frees_its_name() {
 #[tokio::test]
 async fn deleting_a_room_does_not_affect_other_rooms() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
-    let office = cluster.at_leader("office", "ada").await;
+    let office = cluster.caller_at_leader("office", "ada").await;
     office.create_room("office").await.unwrap();
     let mut session = office.begin("office").await.unwrap();
     ada.delete_room("lab").await.unwrap();
@@ -59,7 +59,7 @@ async fn pages_of_rooms_with_the_largest_labels_stay_below_4_mib() {
         (0..MAX_LABELS).map(|number| (number.to_string(), "x".repeat(MAX_LABEL_VALUE_BYTES))).collect();
     for number in 0..ROOMS {
         let room = format!("room-{number}");
-        let leader = cluster.at_leader(&room, "ada").await;
+        let leader = cluster.caller_at_leader(&room, "ada").await;
         let request = CreateRoomRequest {
             name: format!("rooms/{room}"),
             metadata: labels.clone(),
@@ -68,7 +68,7 @@ async fn pages_of_rooms_with_the_largest_labels_stay_below_4_mib() {
         };
         leader.rooms().create_room(leader.request(request)).await.unwrap();
     }
-    let ada = cluster.at_leader("room-0", "ada").await;
+    let ada = cluster.caller_at_leader("room-0", "ada").await;
     let mut listed = 0;
     let mut page_token = String::new();
     loop {
@@ -88,7 +88,7 @@ async fn pages_of_rooms_with_the_largest_labels_stay_below_4_mib() {
 #[tokio::test]
 async fn etag_of_a_deleted_room_does_not_match_a_new_room_of_the_same_name() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     let old = ada.create_room("lab").await.unwrap().room.unwrap();
     ada.delete_room("lab").await.unwrap();
     let new = ada.create_room("lab").await.unwrap().room.unwrap();

@@ -12,7 +12,7 @@ const JOBS: &str = "rooms/lab/queues/jobs";
 #[tokio::test]
 async fn resent_frame_gets_its_stored_result_and_is_not_applied_again() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
     let mut outcomes = Vec::new();
@@ -35,7 +35,7 @@ async fn resent_frame_gets_its_stored_result_and_is_not_applied_again() {
 #[tokio::test]
 async fn a_frame_that_never_reached_the_log_is_not_applied_after_a_later_one() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
     first.ask(1, Asked::SendItems(v1::SendItemsRequest { items: Vec::new(), ..items(JOBS, &[]) }));
@@ -52,7 +52,7 @@ async fn a_frame_that_never_reached_the_log_is_not_applied_after_a_later_one() {
 #[tokio::test]
 async fn stored_results_are_dropped_only_once_acknowledged() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
     for sequence in 1..=2 {
@@ -75,7 +75,7 @@ async fn stored_results_are_dropped_only_once_acknowledged() {
 #[tokio::test]
 async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frames() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut older = ada.begin("lab").await.unwrap();
     older.ask(1, send(JOBS, "first"));
@@ -98,7 +98,7 @@ async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frame
 #[tokio::test]
 async fn resume_fences_the_older_stream_even_before_any_durable_frame() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut older = ada.begin("lab").await.unwrap();
     let mut newer = ada.resume("lab", older.token(), 0).await.unwrap();
@@ -111,7 +111,7 @@ async fn resume_fences_the_older_stream_even_before_any_durable_frame() {
 #[tokio::test]
 async fn resume_token_can_be_reused_if_the_welcome_was_lost() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
     first.ask(1, send(JOBS, "once"));
@@ -128,13 +128,13 @@ async fn resume_token_can_be_reused_if_the_welcome_was_lost() {
 #[tokio::test]
 async fn resume_token_is_valid_only_for_its_room_participant_and_cluster() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, send(JOBS, "hers"));
     session.sent(1).await;
 
-    let office = cluster.at_leader("office", "ada").await;
+    let office = cluster.caller_at_leader("office", "ada").await;
     office.create_room("office").await.unwrap();
     let invalid = ErrorReason::ResumeTokenInvalid;
     assert_eq!(refusal(office.resume("office", session.token(), 1).await), invalid);
@@ -153,7 +153,7 @@ async fn resume_token_is_valid_only_for_its_room_participant_and_cluster() {
 #[tokio::test]
 async fn replies_come_in_order_and_reads_see_the_sessions_own_writes() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     let frames = 300;
@@ -185,7 +185,7 @@ async fn replies_come_in_order_and_reads_see_the_sessions_own_writes() {
 #[tokio::test]
 async fn resent_frame_gets_its_original_refusal() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
     let to_missing = || Asked::SendItems(v1::SendItemsRequest { create: Some(false), ..items(JOBS, &["lost"]) });
@@ -202,7 +202,7 @@ async fn resent_frame_gets_its_original_refusal() {
 #[tokio::test]
 async fn protocol_violation_ends_the_stream_with_a_specific_error() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let hello = || Asked::Hello(Hello { room: "rooms/lab".into(), ..Default::default() });
 
@@ -227,7 +227,7 @@ async fn protocol_violation_ends_the_stream_with_a_specific_error() {
 #[tokio::test]
 async fn session_gets_all_pending_replies_after_closing_its_request_stream() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let session = ada.begin("lab").await.unwrap();
     for sequence in 1..=50 {

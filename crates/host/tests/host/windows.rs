@@ -3,7 +3,7 @@
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::{MAX_ITEM_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
 
-use crate::calls::{send, send_bytes};
+use crate::calls::{send, send_frame_of_size};
 use crate::cluster::{Cluster, ONE_HOST};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
@@ -11,7 +11,7 @@ const JOBS: &str = "rooms/lab/queues/jobs";
 #[tokio::test]
 async fn frame_beyond_the_window_is_refused_until_earlier_frames_are_acknowledged() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     let full = MAX_UNACKNOWLEDGED_FRAMES as u64;
@@ -33,10 +33,10 @@ async fn frame_beyond_the_window_is_refused_until_earlier_frames_are_acknowledge
 #[tokio::test]
 async fn frame_refused_for_a_full_window_is_not_applied_when_resent_after_a_later_frame() {
     let cluster = Cluster::start(ONE_HOST).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
-    let large = || send_bytes(JOBS, MAX_ITEM_BYTES - 1_024, 3);
+    let large = || send_frame_of_size(JOBS, MAX_ITEM_BYTES - 1_024, 3);
     first.ask(1, large());
     first.sent(1).await;
     first.ask(2, large());

@@ -61,7 +61,7 @@ fn cluster() -> impl Strategy<Value = PlanInput> {
     )
 }
 
-fn assert_sound(input: &PlanInput, plan: &Plan) {
+fn assert_plan_is_valid(input: &PlanInput, plan: &Plan) {
     let wanted = usize::from(input.replication).min(input.nodes.len());
     assert_eq!(plan.shards.len(), usize::from(input.shard_count));
     for shard in &plan.shards {
@@ -83,7 +83,7 @@ fn assert_sound(input: &PlanInput, plan: &Plan) {
 proptest! {
     #[test]
     fn every_shard_is_fully_replicated_and_no_node_exceeds_its_load_bound(input in cluster()) {
-        assert_sound(&input, &planned(&input));
+        assert_plan_is_valid(&input, &planned(&input));
     }
 
     #[test]
@@ -105,7 +105,7 @@ proptest! {
     fn plan_is_valid_from_any_current_placement(before in cluster(), after in cluster()) {
         let current = planned(&before).resulting_placement();
         let input = PlanInput { current, ..after };
-        assert_sound(&input, &planned(&input));
+        assert_plan_is_valid(&input, &planned(&input));
     }
 
     #[test]
@@ -156,7 +156,7 @@ fn load_bound_takes_priority_over_zone_spread() {
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();
     let input = PlanInput { replication: 2, ..input(nodes, 128) };
     let plan = planned(&input);
-    assert_sound(&input, &plan);
+    assert_plan_is_valid(&input, &plan);
     assert_eq!(loads(&plan)[&uuid(0)], (115_usize * 256).div_ceil(1_000));
 }
 
@@ -171,7 +171,7 @@ fn replicas_spread_across_zones_once_nodes_are_given_zones() {
     }
 }
 
-fn with_state(count: u8, number: u8, state: NodeState) -> Vec<PlanNode> {
+fn nodes_with_one_in_state(count: u8, number: u8, state: NodeState) -> Vec<PlanNode> {
     let mut nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
     nodes[usize::from(number)].state = state;
     nodes
@@ -180,8 +180,8 @@ fn with_state(count: u8, number: u8, state: NodeState) -> Vec<PlanNode> {
 #[test]
 fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
     for count in [3, 4, 5] {
-        let before = planned(&input(with_state(count, 0, NodeState::Up), 64));
-        let nodes = with_state(count, 0, NodeState::Draining);
+        let before = planned(&input(nodes_with_one_in_state(count, 0, NodeState::Up), 64));
+        let nodes = nodes_with_one_in_state(count, 0, NodeState::Draining);
         let after = planned(&PlanInput { current: before.resulting_placement(), ..input(nodes, 64) });
         assert_eq!(moved(&before, &after), 0, "{count} nodes");
         assert!(!leader_loads(&after).contains_key(&uuid(0)));
@@ -190,8 +190,8 @@ fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
 
 #[test]
 fn leaving_node_is_assigned_no_replicas() {
-    let before = planned(&input(with_state(5, 0, NodeState::Up), 64));
-    let leaving = input(with_state(5, 0, NodeState::Leaving), 64);
+    let before = planned(&input(nodes_with_one_in_state(5, 0, NodeState::Up), 64));
+    let leaving = input(nodes_with_one_in_state(5, 0, NodeState::Leaving), 64);
     let after = planned(&PlanInput { current: before.resulting_placement(), ..leaving });
     assert!(!loads(&after).contains_key(&uuid(0)));
     assert!(after.shards.iter().all(|shard| shard.replicas.len() == 3));

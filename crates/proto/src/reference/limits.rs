@@ -84,7 +84,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 8] {
         ("Queues", queues()),
         ("Items", items()),
         ("Documents", documents()),
-        ("Messages and participants", messages_and_participants()),
+        ("Messages and participants", message_and_participant_limits()),
         ("The cluster", cluster()),
     ]
 }
@@ -259,7 +259,7 @@ fn documents() -> Vec<Limit> {
     ]
 }
 
-fn messages_and_participants() -> Vec<Limit> {
+fn message_and_participant_limits() -> Vec<Limit> {
     vec![
         limit("a message's body", "MAX_MESSAGE_BYTES", to(bytes(MAX_MESSAGE_BYTES as u64)))
             .reported_in("Welcome.limits.max_message_bytes"),
@@ -316,15 +316,18 @@ fn count(number: u64) -> String {
 }
 
 fn bytes(bytes: u64) -> String {
-    in_units(bytes, &[(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"), (1, "bytes")])
+    format_in_largest_unit(
+        bytes,
+        &[(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"), (1, "bytes")],
+    )
 }
 
 fn time(ms: u64) -> String {
-    in_units(ms, &[(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s"), (1, "ms")])
+    format_in_largest_unit(ms, &[(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s"), (1, "ms")])
 }
 
 /// Formats a number in the largest unit that divides it exactly.
-fn in_units(number: u64, units: &[(u64, &str)]) -> String {
+fn format_in_largest_unit(number: u64, units: &[(u64, &str)]) -> String {
     let (size, unit) = units.iter().find(|(size, _)| number.is_multiple_of(*size)).expect("the last unit is 1");
     format!("{} {unit}", count(number / size))
 }

@@ -98,7 +98,7 @@ impl ApiError {
     }
 
     /// Error for a client whose local copy belongs to a deleted or renamed document at this path.
-    pub fn document_gone(path: &str) -> Self {
+    pub fn copy_of_deleted_document(path: &str) -> Self {
         let message = format!(
             "the document {path} was deleted or renamed, and what you have is a copy of it; open it without that copy to \
              begin a new one"

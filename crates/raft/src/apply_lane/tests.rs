@@ -38,12 +38,12 @@ impl StateMachine for Tally {
     }
 }
 
-fn tally_key() -> Vec<u8> {
+fn counter_key() -> Vec<u8> {
     vec![0, 5, LOCAL_CLASS, b't']
 }
 
 fn tally(view: &dyn EngineView) -> Result<u64, EngineError> {
-    let value = view.get(Family::State, &tally_key())?;
+    let value = view.get(Family::State, &counter_key())?;
     Ok(value.map_or(0, |value| u64::from_be_bytes(value[..].try_into().expect("eight bytes"))))
 }
 
@@ -51,13 +51,13 @@ fn tally(view: &dyn EngineView) -> Result<u64, EngineError> {
 fn count(view: &dyn EngineView, writes: &mut WriteBatch, more: u64) -> Result<u64, EngineError> {
     let tally = tally(view)? + more;
     std::thread::yield_now();
-    writes.put(Family::State, tally_key(), tally.to_be_bytes());
+    writes.put(Family::State, counter_key(), tally.to_be_bytes());
     Ok(tally)
 }
 
 struct Replica {
     engine: Arc<dyn Engine>,
-    lane: Arc<ApplyLane>,
+    lane: Arc<StateWriteLock>,
     applier: Applier,
     writer: LogWriter,
     syncer: LogSyncer,
@@ -68,7 +68,7 @@ fn replica_on(engine: Arc<dyn Engine>) -> Replica {
     let budget = Arc::new(CacheBudget::new(0));
     let log = GroupLog::open(GROUP, engine.clone(), queue.clone(), &budget).expect("an empty engine");
     log.count_all_as_written();
-    let lane = ApplyLane::new(GROUP, engine.clone(), queue);
+    let lane = StateWriteLock::new(GROUP, engine.clone(), queue);
     let machine = Box::new(Tally(engine.clone()));
     let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine.clone(), log, lane.clone(), machine);
     Replica { engine, lane, applier: opened.expect("an empty engine").applier, writer, syncer }
@@ -88,7 +88,7 @@ async fn apply_one(applier: &mut Applier, index: u64) {
 }
 
 /// Returns a snapshot of another replica that has applied two entries and one local write.
-async fn snapshot_of_three() -> (SnapshotMeta, SnapshotState) {
+async fn snapshot_with_counter_at_three() -> (SnapshotMeta, SnapshotState) {
     let mut other = replica();
     for index in 0..2 {
         apply_one(&mut other.applier, index).await;
@@ -102,7 +102,7 @@ async fn snapshot_of_three() -> (SnapshotMeta, SnapshotState) {
 async fn apply_and_local_writes_never_interleave() {
     const EACH: u64 = 2_000;
     let Replica { engine, lane, mut applier, .. } = replica();
-    let local = |lane: Arc<ApplyLane>| async move {
+    let local = |lane: Arc<StateWriteLock>| async move {
         for _ in 0..EACH {
             lane.write_local(|view, writes| count(view, writes, 1)).await.expect("it is open");
         }
@@ -125,7 +125,7 @@ async fn apply_and_local_writes_never_interleave() {
 async fn local_write_waits_for_snapshot_install_and_sees_its_state() {
     let Replica { engine, lane, mut applier, mut writer, mut syncer } = replica();
     lane.write_local(|view, writes| count(view, writes, 100)).await.expect("it is open");
-    let (meta, state) = snapshot_of_three().await;
+    let (meta, state) = snapshot_with_counter_at_three().await;
     let mut install = pin!(applier.install_snapshot(&meta, state));
     assert!((&mut install).now_or_never().is_none(), "it waits for the disk");
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
@@ -140,7 +140,7 @@ async fn local_write_waits_for_snapshot_install_and_sees_its_state() {
 
 #[tokio::test]
 async fn a_snapshot_carries_local_writes() {
-    let (meta, state) = snapshot_of_three().await;
+    let (meta, state) = snapshot_with_counter_at_three().await;
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     state.staged(&engine, GROUP, &meta).and_then(|staging| staging.install()).expect("memory");
     assert_eq!(tally(&*engine).expect("memory"), 3);
@@ -149,7 +149,7 @@ async fn a_snapshot_carries_local_writes() {
 #[tokio::test]
 async fn aborted_snapshot_install_makes_local_writes_fail() {
     let Replica { lane, mut applier, writer: _writer, syncer: _syncer, .. } = replica();
-    let (meta, state) = snapshot_of_three().await;
+    let (meta, state) = snapshot_with_counter_at_three().await;
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
     {
         let mut install = pin!(applier.install_snapshot(&meta, state));
@@ -193,15 +193,15 @@ async fn local_write_outside_the_local_key_range_is_refused() {
     for fill in foreign {
         let mut writes = WriteBatch::new();
         fill(&mut writes);
-        assert!(writes.operations().all(|write| !lane.is_local(&write)), "{writes:?}");
+        assert!(writes.operations().all(|write| !lane.changes_only_local_keys(&write)), "{writes:?}");
     }
     let mut writes = WriteBatch::new();
     writes.delete_range(Family::State, range(&[0, 5, LOCAL_CLASS], &[0, 5, LOCAL_CLASS + 1, 0]));
-    assert!(writes.operations().all(|write| !lane.is_local(&write)));
+    assert!(writes.operations().all(|write| !lane.changes_only_local_keys(&write)));
     let mut writes = WriteBatch::new();
     writes.delete_range(Family::State, range(&[0, 5, LOCAL_CLASS], &[0, 5, LOCAL_CLASS + 1]));
     writes.put(Family::State, [0, 5, LOCAL_CLASS, 255, 255], b"");
-    assert!(writes.operations().all(|write| lane.is_local(&write)));
+    assert!(writes.operations().all(|write| lane.changes_only_local_keys(&write)));
 }
 
 #[tokio::test]

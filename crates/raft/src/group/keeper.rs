@@ -22,7 +22,7 @@ use crate::RaftOptions;
 use crate::apply::ApplyProgress;
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
-use crate::stored_log::end_of;
+use crate::stored_log::index_after;
 use crate::types::Raft;
 
 /// Interval for checking whether the store is damaged. Incoming and outgoing calls are rejected at once, without
@@ -44,11 +44,11 @@ pub(crate) struct Keeper {
     pub(crate) applied: watch::Receiver<ApplyProgress>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) leading: watch::Sender<Option<LeaderTerm>>,
-    pub(crate) state: KeeperState,
+    pub(crate) state: BackgroundTaskState,
 }
 
 #[derive(Default)]
-pub(crate) struct KeeperState {
+pub(crate) struct BackgroundTaskState {
     /// This replica's current leader term, and the time when it was first observed.
     led_since: Option<(LeaderTerm, Instant)>,
     compactions: u64,
@@ -133,7 +133,7 @@ impl Keeper {
             // the log if it is over the limit.
             Ok(()) if self.scrub.is_done() => {
                 let most = self.options.keep_log_bytes.saturating_add(self.options.compact_after_bytes);
-                if self.log.known_bytes() > most {
+                if self.log.measured_log_bytes() > most {
                     self.compact().await;
                 }
             }
@@ -144,7 +144,7 @@ impl Keeper {
     }
 
     fn publish(&mut self, metrics: &RaftServerMetrics<Raft>) {
-        let leading = self.leading_now(metrics);
+        let leading = self.current_leader_term(metrics);
         self.leading.send_if_modified(|present| std::mem::replace(present, leading) != leading);
         let applied = self.applied.borrow_and_update().leadership;
         let leadership = match leading {
@@ -167,7 +167,7 @@ impl Keeper {
     }
 
     /// Returns this replica's leader term, if it leads and its quorum still answers.
-    fn leading_now(&mut self, metrics: &RaftServerMetrics<Raft>) -> Option<LeaderTerm> {
+    fn current_leader_term(&mut self, metrics: &RaftServerMetrics<Raft>) -> Option<LeaderTerm> {
         let vote = &metrics.vote;
         let leads = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == self.replica.0;
         if !leads {
@@ -183,16 +183,16 @@ impl Keeper {
                 now
             }
         };
-        self.majority_answers(metrics, since).then_some(term)
+        self.quorum_is_responsive(metrics, since).then_some(term)
     }
 
-    fn majority_answers(&self, metrics: &RaftServerMetrics<Raft>, since: Instant) -> bool {
+    fn quorum_is_responsive(&self, metrics: &RaftServerMetrics<Raft>, since: Instant) -> bool {
         if metrics.membership_config.voter_ids().eq([self.replica.0]) || planted(Bug::ReadWithoutBarrier) {
             return true;
         }
         let acknowledged = self.raft.data_metrics().borrow_watched().last_quorum_acked;
         let silent = acknowledged.map_or(Duration::MAX, |at| at.elapsed()).min(since.elapsed());
-        silent < self.silence_limit()
+        silent < self.max_quorum_silence()
     }
 
     /// Returns how long the quorum may be silent before this replica stops acting as leader: one lease plus one
@@ -201,7 +201,7 @@ impl Keeper {
     /// The limit is checked once per heartbeat, so this replica notices within one lease plus two heartbeats. Followers
     /// start an election only after one lease plus an election timeout, and that timeout is at least two heartbeats. So
     /// this replica stops acting as leader before a new leader can exist.
-    fn silence_limit(&self) -> Duration {
+    fn max_quorum_silence(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
@@ -232,8 +232,8 @@ impl Keeper {
         }
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
-        let held = metrics.replication.iter().flatten().map(|(_, matched)| end_of(*matched)).min();
-        self.log.update_fully_replicated_index(held.unwrap_or(0).min(end_of(metrics.local_committed)));
+        let held = metrics.replication.iter().flatten().map(|(_, matched)| index_after(*matched)).min();
+        self.log.update_fully_replicated_index(held.unwrap_or(0).min(index_after(metrics.local_committed)));
     }
 
     /// Purges the log, but keeps entries that some replica still lacks. The kept entries are limited both in number and
@@ -243,9 +243,9 @@ impl Keeper {
     /// back and forth if openraft set it by one limit and this code by the other.
     async fn purge(&mut self) {
         self.state.purge_due = false;
-        let compacted_end = end_of(self.raft.data_metrics().borrow_watched().snapshot);
+        let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);
         let too_many = compacted_end.saturating_sub(self.options.keep_log_entries);
-        let too_large = self.log.keep_from(self.options.keep_log_bytes).unwrap_or(0);
+        let too_large = self.log.oldest_index_to_keep(self.options.keep_log_bytes).unwrap_or(0);
         let keep_from = too_many.max(too_large).max(self.log.held_by_all());
         if let Some(upto) = keep_from.min(compacted_end).checked_sub(1) {
             let _ = self.raft.trigger().purge_log(upto).await;

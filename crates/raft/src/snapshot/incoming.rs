@@ -13,7 +13,7 @@ use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{EmbeddedMeta, HASH_SEED, Malformed, Pairs, SnapshotState};
+use super::{HASH_SEED, Malformed, Pairs, ReceivedSnapshotMeta, SnapshotState};
 use crate::keys;
 use crate::types::SnapshotMeta;
 
@@ -30,10 +30,10 @@ pub(crate) struct ReceivedPart {
     pub(crate) sequence: u64,
     pub(crate) pairs: Bytes,
     pub(crate) checksum: u32,
-    pub(crate) end: Option<ReceivedEnd>,
+    pub(crate) end: Option<SnapshotTrailer>,
 }
 
-pub(crate) struct ReceivedEnd {
+pub(crate) struct SnapshotTrailer {
     pub(crate) meta: SnapshotMeta,
     pub(crate) hash: u64,
     pub(crate) total_bytes: u64,
@@ -62,7 +62,7 @@ pub(crate) struct Incoming {
 struct PartialSnapshot {
     transfer: Transfer,
     staging: Box<dyn Staging>,
-    contained: EmbeddedMeta,
+    contained: ReceivedSnapshotMeta,
     parts: u64,
     total_bytes: u64,
     hash: Xxh3,
@@ -110,7 +110,7 @@ impl Incoming {
     ) -> PartOutcome {
         let now = Instant::now();
         if part.sequence == 0 {
-            if self.is_taken(transfer, now, idle_limit) {
+            if self.is_busy_with_other_replica(transfer, now, idle_limit) {
                 return PartOutcome::Busy;
             }
             // Drop the previous staging area before creating a new one.
@@ -144,7 +144,7 @@ impl Incoming {
 
     /// True if this node is already receiving a snapshot for a different replica. An active transfer to the same
     /// replica does not count, because the new transfer supersedes it.
-    fn is_taken(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
+    fn is_busy_with_other_replica(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         self.present.as_ref().is_some_and(|present| {
             let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);
             !same_way && now.duration_since(present.last_part_at) < idle_limit
@@ -157,7 +157,7 @@ impl PartialSnapshot {
         Ok(PartialSnapshot {
             transfer,
             staging: engine.clone().stage(Family::State, keys::state(transfer.group))?,
-            contained: EmbeddedMeta::default(),
+            contained: ReceivedSnapshotMeta::default(),
             parts: 0,
             total_bytes: 0,
             hash: Xxh3::with_seed(HASH_SEED),
@@ -183,7 +183,7 @@ impl PartialSnapshot {
         Ok(())
     }
 
-    fn finish(self, end: ReceivedEnd) -> Result<PartOutcome, Refusal> {
+    fn finish(self, end: SnapshotTrailer) -> Result<PartOutcome, Refusal> {
         let differs = self.total_bytes != end.total_bytes || self.hash.digest() != end.hash;
         if differs && !planted(Bug::SkipSnapshotChecksum) {
             return Err(Refusal::Part("the whole differs from what was sent"));
@@ -233,7 +233,7 @@ mod tests {
         let [first, second] = pairs();
         let hash = xxhash_rust::xxh3::xxh3_64_with_seed(&[&first[..], &second].concat(), HASH_SEED);
         let total_bytes = (first.len() + second.len()) as u64;
-        let end = Some(ReceivedEnd { meta: meta(), hash, total_bytes });
+        let end = Some(SnapshotTrailer { meta: meta(), hash, total_bytes });
         [
             ReceivedPart { sequence: 0, checksum: crc32c::crc32c(&first), pairs: first, end: None },
             ReceivedPart { sequence: 1, checksum: crc32c::crc32c(&second), pairs: second, end },

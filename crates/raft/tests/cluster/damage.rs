@@ -62,7 +62,7 @@ fn stored(engine: &MemoryEngine) -> Vec<u64> {
 }
 
 /// Returns a three-host cluster whose log was purged, with the id and engine of a killed follower.
-async fn with_a_follower_down() -> (Cluster, u64, Arc<MemoryEngine>) {
+async fn cluster_with_killed_follower() -> (Cluster, u64, Arc<MemoryEngine>) {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let mut last = 0;
     for round in 0..260 {
@@ -76,7 +76,7 @@ async fn with_a_follower_down() -> (Cluster, u64, Arc<MemoryEngine>) {
     (cluster, follower, engine)
 }
 
-async fn assert_silent(cluster: &Cluster, replica: u64) {
+async fn assert_replica_refuses_requests(cluster: &Cluster, replica: u64) {
     let handler = cluster.network.handler(replica);
     let vote = PeerCall { group: GROUP, to: ReplicaId(replica), from: ReplicaId(9), kind: VOTE, body: Bytes::new() };
     let answer = handler.handle(vote).await;
@@ -89,7 +89,7 @@ async fn assert_silent(cluster: &Cluster, replica: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replica_with_damage_at_either_end_of_its_log_fails_to_open() {
-    let (mut cluster, follower, sound) = with_a_follower_down().await;
+    let (mut cluster, follower, sound) = cluster_with_killed_follower().await;
     let indexes = stored(&sound);
     let (first, last) = (indexes[0], indexes[indexes.len() - 1]);
     assert!(first > 0 && sound.get(Family::Log, &log_key(b'p')).expect("memory").is_some());
@@ -121,7 +121,7 @@ async fn replica_with_damage_at_either_end_of_its_log_fails_to_open() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
-    let (mut cluster, follower, sound) = with_a_follower_down().await;
+    let (mut cluster, follower, sound) = cluster_with_killed_follower().await;
     let indexes = stored(&sound);
     let middle = indexes[indexes.len() / 2];
     let damages: [fn(&MemoryEngine, u64); 2] = [
@@ -135,7 +135,7 @@ async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
             Ok(()) => {
                 let mut leadership = cluster.group(follower).leadership();
                 leadership.wait_for(|now| *now == Leadership::Stopped).await.expect("it says so before it ends");
-                assert_silent(&cluster, follower).await;
+                assert_replica_refuses_requests(&cluster, follower).await;
                 cluster.kill(follower).await;
             }
             // The damaged entry may already be read while the replica opens.
@@ -156,7 +156,7 @@ async fn damage_anywhere_stops_every_replica_of_the_store() {
         let mut leadership = cluster.group_of(1, group).leadership();
         leadership.wait_for(|now| *now == Leadership::Stopped).await.expect("it says so before it ends");
     }
-    assert_silent(&cluster, 1).await;
+    assert_replica_refuses_requests(&cluster, 1).await;
 }
 
 /// A follower on a damaged store must stop, even if the damage is in another group's data and the follower never reads
@@ -173,7 +173,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
         *now == Leadership::Stopped
     });
     tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("it says so before it ends");
-    assert_silent(&cluster, follower).await;
+    assert_replica_refuses_requests(&cluster, follower).await;
     cluster.propose("the others go on").await;
 }
 
@@ -191,7 +191,7 @@ async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
     };
     cluster.until("a majority has stopped", || stopped().len() >= 2).await;
     for replica in stopped() {
-        assert_silent(&cluster, replica).await;
+        assert_replica_refuses_requests(&cluster, replica).await;
         assert!(cluster.group(replica).status().fatal.is_some());
     }
     for host in cluster.hosts.values() {

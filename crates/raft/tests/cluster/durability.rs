@@ -26,7 +26,7 @@ fn keep_proposing(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, Stri
     })
 }
 
-fn assert_holds(cluster: &Cluster, replica: u64, acknowledged: &[(u64, String)]) {
+fn assert_has_acknowledged_entries(cluster: &Cluster, replica: u64, acknowledged: &[(u64, String)]) {
     let ledger = cluster.ledger(replica);
     for (index, payload) in acknowledged {
         let held = ledger.iter().find(|(at, _)| at == index).map(|(_, payload)| payload.clone());
@@ -47,13 +47,13 @@ async fn acknowledged_entries_survive_the_leader_s_power_cut() {
         acknowledged.extend(proposing.await.expect("no panic"));
         let (successor, _) = cluster.leader().await;
         cluster.group(successor).read_barrier().await.expect("a majority is left");
-        assert_holds(&cluster, successor, &acknowledged);
+        assert_has_acknowledged_entries(&cluster, successor, &acknowledged);
         cluster.open(leader, engine).await;
     }
     let last = cluster.propose("last").await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
-        assert_holds(&cluster, replica, &acknowledged);
+        assert_has_acknowledged_entries(&cluster, replica, &acknowledged);
         assert_eq!(cluster.ledger(replica), cluster.ledger(1), "all replicas agree");
     }
 }
@@ -76,7 +76,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_all_hosts() {
     let last = cluster.propose("last").await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
-        assert_holds(&cluster, replica, &acknowledged);
+        assert_has_acknowledged_entries(&cluster, replica, &acknowledged);
     }
 }
 

@@ -42,7 +42,7 @@ impl StateMachine for Ledger {
             return Err(StateMachineError::Entry { index: entry.index, reason: "nobody understands it".into() });
         }
         let apply = |entry: &Committed| {
-            writes.put(Family::State, ledger_key(self.group, entry.index), &entry.payload[..]);
+            writes.put(Family::State, applied_payload_key(self.group, entry.index), &entry.payload[..]);
             Box::new(entry.index) as Reply
         };
         Ok(entries.iter().map(apply).collect())
@@ -55,7 +55,7 @@ impl StateMachine for Ledger {
     }
 }
 
-fn ledger_key(group: GroupId, index: u64) -> Vec<u8> {
+fn applied_payload_key(group: GroupId, index: u64) -> Vec<u8> {
     let mut key = group.0.to_be_bytes().to_vec();
     key.push(0x01);
     key.extend_from_slice(&index.to_be_bytes());
@@ -108,7 +108,7 @@ impl Network {
         self.calls.lock().get(&kind).copied().unwrap_or(0)
     }
 
-    fn is_silenced(&self, one: &str, other: &str) -> bool {
+    fn is_either_host_isolated(&self, one: &str, other: &str) -> bool {
         let silenced = self.silenced.lock();
         silenced.contains(one) || silenced.contains(other)
     }
@@ -126,7 +126,7 @@ impl PeerTransport for Wire {
         *network.calls.lock().entry(call.kind).or_default() += 1;
         let call = network.intercepted(call);
         Box::pin(async move {
-            let call = call.filter(|_| !network.is_silenced(&from, &target.address));
+            let call = call.filter(|_| !network.is_either_host_isolated(&from, &target.address));
             let Some(call) = call else {
                 tokio::time::sleep(deadline).await;
                 return Err(PeerError::Timeout(deadline));
@@ -134,7 +134,7 @@ impl PeerTransport for Wire {
             let found = network.handlers.lock().get(&target.address).cloned();
             let Some((handler, runtime)) = found else { return Err(PeerError::Unreachable(target.address)) };
             let answer = runtime.spawn(handler.handle(call)).await;
-            if network.is_silenced(&from, &target.address) {
+            if network.is_either_host_isolated(&from, &target.address) {
                 tokio::time::sleep(deadline).await;
                 return Err(PeerError::Timeout(deadline));
             }
@@ -290,12 +290,12 @@ impl Cluster {
 
     /// Returns the payloads that a host has applied, with their indexes.
     pub fn ledger(&self, replica: u64) -> Vec<(u64, Bytes)> {
-        self.ledger_of(replica, GROUP)
+        self.applied_payloads_of(replica, GROUP)
     }
 
-    pub fn ledger_of(&self, replica: u64, group: GroupId) -> Vec<(u64, Bytes)> {
+    pub fn applied_payloads_of(&self, replica: u64, group: GroupId) -> Vec<(u64, Bytes)> {
         let engine = &self.hosts[&replica].engine;
-        let range = KeyRange { from: ledger_key(group, 0), to: ledger_key(group, u64::MAX) };
+        let range = KeyRange { from: applied_payload_key(group, 0), to: applied_payload_key(group, u64::MAX) };
         let pairs = engine.scan(Family::State, range).map(|pair| pair.expect("memory"));
         pairs.map(|(key, value)| (u64::from_be_bytes(key[3..].try_into().expect("eight bytes")), value)).collect()
     }

@@ -45,12 +45,16 @@ impl Load {
 }
 
 /// Returns options that purge the log after a few entries, forcing snapshots.
-fn short_logs() -> RaftOptions {
+fn fast_purging_options() -> RaftOptions {
     RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..RaftOptions::for_tests() }
 }
 
 /// Starts three hosts, kills one, and writes until the others have purged entries that it lacks.
-async fn with_one_behind(payload: usize, entries: u64, options: RaftOptions) -> (Cluster, u64, Arc<MemoryEngine>) {
+async fn cluster_with_lagging_follower(
+    payload: usize,
+    entries: u64,
+    options: RaftOptions,
+) -> (Cluster, u64, Arc<MemoryEngine>) {
     let mut cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -99,8 +103,8 @@ async fn a_follower_catches_up_by_log_while_writes_go_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_catches_up_by_snapshot_while_writes_go_on() {
     for (bytes, entries) in [(10, 400), (30 << 10, 60), (300 << 10, 30)] {
-        let options = RaftOptions { keep_log_entries: 100, ..short_logs() };
-        let (mut cluster, away, engine) = with_one_behind(bytes, entries + 200, options).await;
+        let options = RaftOptions { keep_log_entries: 100, ..fast_purging_options() };
+        let (mut cluster, away, engine) = cluster_with_lagging_follower(bytes, entries + 200, options).await;
         let (leader, _) = cluster.leader().await;
         let load = Load::start(cluster.group(leader), bytes.min(1_000));
         cluster.open(away, engine).await;
@@ -115,7 +119,7 @@ async fn a_follower_catches_up_by_snapshot_while_writes_go_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_of_several_groups_catch_up_together() {
     let groups: Vec<GroupId> = (0..6).map(|number| GroupId(GROUP.0 + number)).collect();
-    let mut cluster = Cluster::start_groups(3, groups.clone(), short_logs()).await;
+    let mut cluster = Cluster::start_groups(3, groups.clone(), fast_purging_options()).await;
     let leader_of = |cluster: &Cluster, group: GroupId| {
         let leads = |replica: &u64| {
             matches!(*cluster.group_of(*replica, group).leadership().borrow(), Leadership::Leader { .. })
@@ -136,14 +140,14 @@ async fn followers_of_several_groups_catch_up_together() {
     }
     cluster.open(3, engine).await;
     for group in groups {
-        let ledgers_agree = || cluster.ledger_of(3, group).len() == 60;
+        let ledgers_agree = || cluster.applied_payloads_of(3, group).len() == 60;
         cluster.until("a whole ledger", ledgers_agree).await;
-        assert!(cluster.ledger_of(3, group) == cluster.ledger_of(1, group), "the ledgers differ");
+        assert!(cluster.applied_payloads_of(3, group) == cluster.applied_payloads_of(1, group), "the ledgers differ");
     }
 }
 
 /// Delivers the first `passing` snapshot parts and drops the rest. Returns a counter of the parts sent.
-fn lose_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
+fn drop_snapshot_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
     let parts = Arc::new(AtomicU64::new(0));
     let seen = parts.clone();
     cluster.network.intercept(Some(Box::new(move |call| {
@@ -155,8 +159,8 @@ fn lose_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
-    let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
-    let parts = lose_parts_after(&cluster, 6);
+    let (mut cluster, away, engine) = cluster_with_lagging_follower(100 << 10, 40, fast_purging_options()).await;
+    let parts = drop_snapshot_parts_after(&cluster, 6);
     cluster.open(away, engine).await;
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let engine = cluster.cut_power(away).await;
@@ -167,8 +171,8 @@ async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_catches_up_after_the_leader_dies_during_a_snapshot() {
-    let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
-    let parts = lose_parts_after(&cluster, 6);
+    let (mut cluster, away, engine) = cluster_with_lagging_follower(100 << 10, 40, fast_purging_options()).await;
+    let parts = drop_snapshot_parts_after(&cluster, 6);
     cluster.open(away, engine).await;
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let (leader, _) = cluster.leader().await;
@@ -194,7 +198,7 @@ fn damaged(call: PeerCall, fixes_checksum: bool) -> PeerCall {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_snapshot_is_refused_and_sent_anew() {
     for fixes_checksum in [false, true] {
-        let (mut cluster, away, engine) = with_one_behind(100 << 10, 40, short_logs()).await;
+        let (mut cluster, away, engine) = cluster_with_lagging_follower(100 << 10, 40, fast_purging_options()).await;
         let parts = Arc::new(AtomicU64::new(0));
         let seen = parts.clone();
         cluster.network.intercept(Some(Box::new(move |call| {

@@ -5,19 +5,19 @@ use conclave_storage::{EngineView, Family};
 
 use crate::harness::{Cluster, GROUP, propose};
 
-fn note_key() -> Vec<u8> {
+fn local_test_key() -> Vec<u8> {
     let [high, low] = GROUP.0.to_be_bytes();
     vec![high, low, LOCAL_CLASS, b'n']
 }
 
 fn note(cluster: &Cluster, replica: u64) -> Option<Vec<u8>> {
-    let note = cluster.hosts[&replica].engine.get(Family::State, &note_key()).expect("memory");
+    let note = cluster.hosts[&replica].engine.get(Family::State, &local_test_key()).expect("memory");
     note.map(|note| note.to_vec())
 }
 
-async fn write_note(group: &Group, note: &'static [u8]) -> Result<(), LocalWriteError> {
+async fn write_local_test_value(group: &Group, note: &'static [u8]) -> Result<(), LocalWriteError> {
     let write = group.write_local(|_, writes| {
-        writes.put(Family::State, note_key(), note);
+        writes.put(Family::State, local_test_key(), note);
         Ok(())
     });
     write.await
@@ -31,7 +31,7 @@ async fn local_write_reaches_other_replicas_only_through_snapshots() {
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
     let [away, near] = followers[..] else { panic!("two followers") };
     let engine = cluster.kill(away).await;
-    write_note(&cluster.group(leader), b"noted").await.expect("the replica runs");
+    write_local_test_value(&cluster.group(leader), b"noted").await.expect("the replica runs");
     let group = cluster.group(leader);
     for _ in 0..600 {
         propose(&group, "one of many").await.expect("the leader stays");
@@ -50,7 +50,7 @@ async fn local_write_reaches_other_replicas_only_through_snapshots() {
 async fn local_write_survives_a_power_cut_once_a_later_entry_is_synced() {
     let mut cluster = Cluster::start(1, RaftOptions::for_tests()).await;
     cluster.propose("first").await;
-    write_note(&cluster.group(1), b"noted").await.expect("the replica runs");
+    write_local_test_value(&cluster.group(1), b"noted").await.expect("the replica runs");
     cluster.propose("second").await;
     let engine = cluster.cut_power(1).await;
     cluster.open(1, engine).await;
@@ -63,6 +63,6 @@ async fn a_replica_that_was_shut_down_refuses_local_writes() {
     cluster.propose("first").await;
     let group = cluster.group(1);
     group.clone().shutdown().await;
-    assert!(matches!(write_note(&group, b"late").await, Err(LocalWriteError::Stopped)));
+    assert!(matches!(write_local_test_value(&group, b"late").await, Err(LocalWriteError::Stopped)));
     assert_eq!(note(&cluster, 1), None);
 }

@@ -22,7 +22,7 @@ use conclave_types::{
     RoomUid, Sequence, SessionId, Timestamp,
 };
 
-use super::{DecodeBatchError, Decoded, level_of, rare, room_uid, schema_of, slot, unknown};
+use super::{DecodeBatchError, Decoded, feature_level_of_schema, rare, room_uid, schema_of, slot, unknown};
 use again::PreviousCommands;
 
 pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
@@ -42,13 +42,13 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
             (2, value) => time = Timestamp(value.uint()?),
             // The encoder writes the schema number before the commands, so it is known by now. Decode commands only if
             // this version supports that schema.
-            (3, value) if level_of(schema).is_some() => decoder.take(value.bytes()?)?,
+            (3, value) if feature_level_of_schema(schema).is_some() => decoder.take(value.bytes()?)?,
             (3, _) => break,
             (number, _) => return Err(unknown("Batch", number)),
         }
     }
     let known = schema_of(FeatureLevel::LATEST);
-    let level = level_of(schema).ok_or(DecodeBatchError::UnknownSchema { found: schema, known })?;
+    let level = feature_level_of_schema(schema).ok_or(DecodeBatchError::UnknownSchema { found: schema, known })?;
     Ok((Stamp { time, level }, decoder.commands))
 }
 

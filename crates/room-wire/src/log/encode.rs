@@ -23,10 +23,10 @@ pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
     let mut before = PreviousCommands::default();
     for command in commands {
         nested(out, 3, expected_bytes(command), |out| {
-            if !before.origin_again(out, &command.origin) {
+            if !before.try_encode_short_origin(out, &command.origin) {
                 origin(out, &command.origin);
             }
-            if !before.operation_again(out, &command.operation) {
+            if !before.try_encode_short_operation(out, &command.operation) {
                 operation(out, &command.operation);
             }
         });
@@ -54,7 +54,11 @@ fn operation_bytes(operation: &Operation) -> usize {
         | Operation::NackDeliveries(NackDeliveries { deliveries, .. })
         | Operation::ExtendLeases(ExtendLeases { deliveries, .. }) => deliveries.len() * 8 + SMALL_FIELDS,
         Operation::PushUpdate(PushUpdate { path, clocks, update, .. }) => {
-            path.as_bytes().len() + added_bytes(clocks) + required_bytes(clocks) + update.len() + SMALL_FIELDS
+            path.as_bytes().len()
+                + estimate_added_clocks_size(clocks)
+                + estimate_required_clocks_size(clocks)
+                + update.len()
+                + SMALL_FIELDS
         }
         Operation::PostMessage(PostMessage { message, .. }) => message.len() + SMALL_FIELDS,
         _ => SMALL_FIELDS,
@@ -225,7 +229,7 @@ fn retention(out: &mut Vec<u8>, retention: &MessageRetention) {
 /// the delete flag. In `PushUpdateOperation` these are fields 6 to 8.
 fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     if !clocks.added.is_empty() {
-        nested(out, field, added_bytes(clocks), |out| {
+        nested(out, field, estimate_added_clocks_size(clocks), |out| {
             for added in &clocks.added {
                 encode_varint(added.client.0, out);
                 encode_varint(added.from, out);
@@ -234,7 +238,7 @@ fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
         });
     }
     if !clocks.required.is_empty() {
-        nested(out, field + 1, required_bytes(clocks), |out| {
+        nested(out, field + 1, estimate_required_clocks_size(clocks), |out| {
             for required in &clocks.required {
                 encode_varint(required.client.0, out);
                 encode_varint(required.clock, out);
@@ -245,11 +249,11 @@ fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
 }
 
 /// Estimates the encoded size of the added clocks, assuming 32-bit Yjs client ids and small clock values.
-fn added_bytes(clocks: &UpdateClocks) -> usize {
+fn estimate_added_clocks_size(clocks: &UpdateClocks) -> usize {
     clocks.added.len() * 9
 }
 
-fn required_bytes(clocks: &UpdateClocks) -> usize {
+fn estimate_required_clocks_size(clocks: &UpdateClocks) -> usize {
     clocks.required.len() * 8
 }
 

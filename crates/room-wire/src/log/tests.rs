@@ -53,7 +53,7 @@ proptest! {
     }
 }
 
-fn send_of(items: Vec<Bytes>) -> Command {
+fn session_send_command(items: Vec<Bytes>) -> Command {
     let owner: ParticipantName = "ada".parse().expect("a valid name");
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     Command {
@@ -80,21 +80,21 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn of_hex(text: &str) -> Bytes {
+fn bytes_from_hex(text: &str) -> Bytes {
     let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).expect("hexadecimal digits");
     (0..text.len()).step_by(2).map(byte).collect::<Vec<u8>>().into()
 }
 
 const TIME: Timestamp = Timestamp(1_700_000_000_000);
 
-fn a_send_and_an_advance() -> Vec<Command> {
+fn send_and_advance_commands() -> Vec<Command> {
     vec![
-        send_of(vec![Bytes::from_static(b"\x0a\x02hi")]),
+        session_send_command(vec![Bytes::from_static(b"\x0a\x02hi")]),
         Command { origin: Origin::Host, operation: Operation::Advance(Advance { limit: 512 }) },
     ]
 }
 
-/// The expected encoding of [`a_send_and_an_advance`] in hexadecimal, without the leading schema number.
+/// The expected encoding of [`send_and_advance_commands`] in hexadecimal, without the leading schema number.
 const SEND_AND_ADVANCE: &str = concat!(
     "1080d095ffbc31",                                 // time
     "1a3e",                                           // a command
@@ -116,16 +116,16 @@ const SEND_AND_ADVANCE: &str = concat!(
 /// Existing logs contain these bytes, so their meaning must never change.
 #[test]
 fn log_entry_encoding_is_stable() {
-    assert_eq!(hex(&encode_batch(TIME, &a_send_and_an_advance())), format!("0807{SEND_AND_ADVANCE}"));
+    assert_eq!(hex(&encode_batch(TIME, &send_and_advance_commands())), format!("0807{SEND_AND_ADVANCE}"));
 }
 
 #[test]
 fn log_entry_encodes_its_feature_level() {
     for (level, schema) in [(FeatureLevel::FIRST, "0807"), (FeatureLevel(2), "0808")] {
         let stamp = Stamp { time: TIME, level };
-        let entry = encode_batch(stamp, &a_send_and_an_advance());
+        let entry = encode_batch(stamp, &send_and_advance_commands());
         assert_eq!(hex(&entry), format!("{schema}{SEND_AND_ADVANCE}"));
-        assert_eq!(decode_batch(entry), Ok((stamp, a_send_and_an_advance())));
+        assert_eq!(decode_batch(entry), Ok((stamp, send_and_advance_commands())));
     }
 }
 
@@ -147,11 +147,11 @@ fn encoding_of_repeated_commands_is_stable() {
             update: Bytes::from_static(&[1, 2]),
         }),
     };
-    let mut again = send_of(vec![Bytes::from_static(b"\x0a\x02ho"), Bytes::new()]);
+    let mut again = session_send_command(vec![Bytes::from_static(b"\x0a\x02ho"), Bytes::new()]);
     if let Origin::Session(frame) = &mut again.origin {
         (frame.sequence, frame.acknowledged) = (Sequence(4), Sequence(1));
     }
-    let commands = vec![send_of(vec![Bytes::from_static(b"\x0a\x02hi")]), push(3), again, push(4)];
+    let commands = vec![session_send_command(vec![Bytes::from_static(b"\x0a\x02hi")]), push(3), again, push(4)];
     let entry = concat!(
         "08071001", // schema, time
         "1a3e",     // a send as it is alone
@@ -164,13 +164,13 @@ fn encoding_of_repeated_commands_is_stable() {
         "1a110a00f2010c0a04ac020401180122020102", // a push with other clocks and bytes
     );
     assert_eq!(hex(&encode_batch(Timestamp(1), &commands)), entry);
-    assert_eq!(decode_batch(of_hex(entry)), Ok((Timestamp(1).into(), commands)));
+    assert_eq!(decode_batch(bytes_from_hex(entry)), Ok((Timestamp(1).into(), commands)));
 }
 
 #[test]
 fn encoding_of_merged_sends_is_stable() {
-    let mut run = send_of(vec![Bytes::from_static(b"\x0a\x02hi")]);
-    let mut next = send_of(vec![Bytes::from_static(b"\x0a\x02ho")]);
+    let mut run = session_send_command(vec![Bytes::from_static(b"\x0a\x02hi")]);
+    let mut next = session_send_command(vec![Bytes::from_static(b"\x0a\x02ho")]);
     if let Origin::Session(frame) = &mut next.origin {
         frame.sequence = Sequence(3);
     }
@@ -183,18 +183,18 @@ fn encoding_of_merged_sends_is_stable() {
         "32040a02686932040a02686f",                   // items
     );
     assert_eq!(hex(&encode_batch(Timestamp(1), &[run.clone()])), entry);
-    assert_eq!(decode_batch(of_hex(entry)), Ok((Timestamp(1).into(), vec![run])));
+    assert_eq!(decode_batch(bytes_from_hex(entry)), Ok((Timestamp(1).into(), vec![run])));
 }
 
 #[test]
 fn reference_to_a_missing_previous_command_is_rejected() {
     for command in ["2a0208018a0100", "0a00ea0100", "0a00f20100"] {
-        let refused = decode_batch(of_hex(&format!("08071a{:02x}{command}", command.len() / 2)));
+        let refused = decode_batch(bytes_from_hex(&format!("08071a{:02x}{command}", command.len() / 2)));
         assert!(matches!(refused, Err(DecodeBatchError::Malformed(_))), "{command}");
     }
     let most = "ffffffffffffffffff01";
     let over = format!("0807{}1a132a0b08{most}8a01030880041a00", &SEND_AND_ADVANCE[14..142]);
-    assert!(matches!(decode_batch(of_hex(&over)), Err(DecodeBatchError::Malformed(_))));
+    assert!(matches!(decode_batch(bytes_from_hex(&over)), Err(DecodeBatchError::Malformed(_))));
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn incomplete_clock_lists_are_rejected() {
 
 #[test]
 fn payloads_are_slices_of_the_entry() {
-    let entry = encode_batch(Timestamp(1), &[send_of(vec![Bytes::from(vec![5; 1_000])])]);
+    let entry = encode_batch(Timestamp(1), &[session_send_command(vec![Bytes::from(vec![5; 1_000])])]);
     let (_, commands) = decode_batch(entry.clone()).expect("a batch");
     let Operation::SendItems(SendItems { items, .. }) = &commands[0].operation else { panic!("a send") };
     assert!(entry.as_ptr_range().contains(&items[0].as_ptr()));

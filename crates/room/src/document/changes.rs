@@ -112,14 +112,18 @@ pub(crate) fn record(
     let mut changes = state.document_changes(room)?;
     changes.count += 1;
     if changes.count > MAX_DOCUMENT_CHANGES {
-        forget_oldest(state, room, &mut changes)?;
+        delete_oldest_path_change(state, room, &mut changes)?;
     }
     state.set_document_changes(room, changes);
     state.emit_change(room, revision, change.of(document));
     Ok(())
 }
 
-fn forget_oldest(state: &mut State<'_>, room: RoomUid, changes: &mut DocumentChanges) -> Result<(), TableError> {
+fn delete_oldest_path_change(
+    state: &mut State<'_>,
+    room: RoomUid,
+    changes: &mut DocumentChanges,
+) -> Result<(), TableError> {
     let range = state.keys.document_changes_after(room, changes.trimmed_to);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
     let (oldest, _) = oldest.ok_or_else(|| damaged(DocumentChanges::NAME, "fewer are stored than it counts"))?;

@@ -66,20 +66,20 @@ impl Apply for DeleteDocument {
             header.live_documents = header.live_documents.saturating_sub(1);
             state.set_room(room, Some(header));
         }
-        set_due(state, room, document, state.clock());
+        schedule_document_cleanup(state, room, document, state.clock());
         changes::record(state, room, revision, document, PathChange::Deleted { path })?;
         state.emit(Effect::DocumentDropped { room, document });
         Ok(Outcome::DocumentDeleted { revision })
     }
 }
 
-fn set_due(state: &mut State<'_>, room: RoomUid, document: DocumentNumber, due: Timestamp) {
+fn schedule_document_cleanup(state: &mut State<'_>, room: RoomUid, document: DocumentNumber, due: Timestamp) {
     state.schedule(due, &Due::Dropped(room, document));
     state.overlay.put(state.keys.dropped_document(room, document), DroppedDocument { due }.encode());
 }
 
 /// Removes clocks and versions of a deleted document, as many as the budget allows.
-pub(crate) fn forget_clocks(
+pub(crate) fn delete_clocks_and_versions_step(
     state: &mut State<'_>,
     deadline: Timestamp,
     room: RoomUid,
@@ -108,7 +108,7 @@ pub(crate) fn forget_clocks(
     if is_last {
         state.overlay.delete(record);
     } else {
-        set_due(state, room, document, state.clock());
+        schedule_document_cleanup(state, room, document, state.clock());
     }
     Ok(())
 }

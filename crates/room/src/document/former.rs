@@ -132,7 +132,7 @@ pub(crate) fn remember(
         return Ok(());
     }
     let clients = clients(state, room, document)?;
-    remember_clients(state, room, path, clients)
+    record_clients_of_removed_document(state, room, path, clients)
 }
 
 /// Returns the Yjs client ids that identify a document, in ascending order.
@@ -145,7 +145,7 @@ pub(crate) fn clients(
 }
 
 /// Like [`remember`], for a caller that has already read the client ids. Requires feature level 2.
-pub(crate) fn remember_clients(
+pub(crate) fn record_clients_of_removed_document(
     state: &mut State<'_>,
     room: RoomUid,
     path: &DocumentPath,
@@ -158,15 +158,15 @@ pub(crate) fn remember_clients(
     // The labels record holds the project and room name. It is missing if the room's data was already being purged at
     // an older feature level, which deletes that record early.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
-    let (names, time) = (Keys::names_of_room(room.slot, &project, &name), state.clock());
+    let (names, time) = (Keys::room_name_key_prefix(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
     let mut departures = known.unwrap_or_else(|| {
         let due = time.plus_ms(FORMER_DOCUMENT_MS);
         state.schedule(due, &Due::Former(names.clone()));
         Departures { count: 0, last: 0, from: 1, due }
     });
-    forget_oldest_of_path(state, &names, path, &mut departures)?;
-    forget_oldest_of_room(state, &names, &mut departures)?;
+    evict_oldest_removed_document_of_path(state, &names, path, &mut departures)?;
+    evict_oldest_removed_document_of_room(state, &names, &mut departures)?;
 
     departures.last += 1;
     departures.count += 1;
@@ -178,7 +178,7 @@ pub(crate) fn remember_clients(
 }
 
 /// Forgets the oldest deleted or renamed document of a path if the per-path limit is reached.
-fn forget_oldest_of_path(
+fn evict_oldest_removed_document_of_path(
     state: &mut State<'_>,
     names: &[u8],
     path: &DocumentPath,
@@ -194,11 +194,15 @@ fn forget_oldest_of_path(
 }
 
 /// Forgets the oldest deleted or renamed document of a room if the per-room limit is reached.
-fn forget_oldest_of_room(state: &mut State<'_>, names: &[u8], departures: &mut Departures) -> Result<(), TableError> {
+fn evict_oldest_removed_document_of_room(
+    state: &mut State<'_>,
+    names: &[u8],
+    departures: &mut Departures,
+) -> Result<(), TableError> {
     if departures.count < MAX_PER_ROOM {
         return Ok(());
     }
-    let range = state.keys.departures_from(names, departures.from);
+    let range = state.keys.document_removals_range_from(names, departures.from);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
     let (key, value) = oldest.ok_or_else(|| damaged(Departures::NAME, "there are fewer than it says"))?;
     departures.from = Keys::parse_item(&key)?;
@@ -216,7 +220,7 @@ fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath,
 }
 
 /// Deletes expired records of deleted or renamed documents, as many as the budget allows.
-pub(crate) fn forget_old(
+pub(crate) fn expire_removed_document_records(
     state: &mut State<'_>,
     deadline: Timestamp,
     names: Vec<u8>,
@@ -228,7 +232,7 @@ pub(crate) fn forget_old(
         _ => return Err(damaged(Departures::NAME, "missing, or due at another time")),
     };
     state.unschedule(deadline, &Due::Former(names.clone()));
-    let range = state.keys.departures_from(&names, departures.from);
+    let range = state.keys.document_removals_range_from(&names, departures.from);
     let oldest: Vec<_> =
         state.overlay.scan(&range.start, &range.end).take(budget.left() + 1).collect::<Result<_, TableError>>()?;
     for (key, value) in oldest {

@@ -41,7 +41,7 @@ impl Apply for PushUpdate {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        state.act_as(&self.author);
+        state.attribute_command_to(&self.author);
         let document = match self.create {
             true => Document::find_or_begin(state, self.room, &self.path)?,
             false => Document::find(state, self.room, &self.path)?,

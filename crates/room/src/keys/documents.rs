@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use conclave_types::{DocumentNumber, DocumentPath, ProjectId, Revision, RoomName, RoomUid, Slot, YjsClient};
 
-use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, escape, key_after, parse_last, take};
+use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, escape, key_after, parse_trailing_name, take};
 use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
     /// Returns the key prefix for the records of a room's deleted or renamed documents. Successive rooms with the same
     /// name share the prefix.
-    pub fn names_of_room(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
+    pub fn room_name_key_prefix(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
         let mut names = Vec::with_capacity(6 + project.as_bytes().len() + room.as_bytes().len());
         names.extend_from_slice(&slot.0.to_be_bytes());
         escape(project.as_bytes(), &mut names);
@@ -48,7 +48,7 @@ impl Keys {
 
     /// Returns the key range of the records of when documents were deleted or renamed, starting at record number
     /// `from`.
-    pub fn departures_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
+    pub fn document_removals_range_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
         self.departure(names, from)..key_after(self.departure(names, u64::MAX))
     }
 
@@ -64,7 +64,7 @@ impl Keys {
 
     /// Parses the path from a key of [`Self::document_directory_all`].
     pub fn parse_document_path(&self, key: &[u8]) -> Result<DocumentPath, TableError> {
-        parse_last(self, key)?.ok_or_else(|| damaged("document directory", "key"))
+        parse_trailing_name(self, key)?.ok_or_else(|| damaged("document directory", "key"))
     }
 
     fn document(&self, room: RoomUid, tag: Tag, document: DocumentNumber, capacity: usize) -> Vec<u8> {
@@ -127,7 +127,7 @@ impl Keys {
     }
 
     pub fn document_change(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
-        self.by_revision(room, Tag::DocumentChange, revision)
+        self.key_with_revision(room, Tag::DocumentChange, revision)
     }
 
     /// Returns the key range of the document path changes with revisions above `after`.
@@ -135,7 +135,7 @@ impl Keys {
         key_after(self.document_change(room, after))..self.all_of(room, Tag::DocumentChange).end
     }
 
-    pub(super) fn by_revision(&self, room: RoomUid, tag: Tag, revision: Revision) -> Vec<u8> {
+    pub(super) fn key_with_revision(&self, room: RoomUid, tag: Tag, revision: Revision) -> Vec<u8> {
         let mut key = self.room(room, tag, 8);
         key.extend_from_slice(&revision.0.to_be_bytes());
         key

@@ -104,11 +104,11 @@ impl Keys {
         key
     }
 
-    pub fn due_end(&self) -> Vec<u8> {
+    pub fn timer_index_end_key(&self) -> Vec<u8> {
         self.class(CLASS_DUE + 1, 0)
     }
 
-    pub fn parse_due(&self, key: &[u8]) -> Result<(Timestamp, Due), TableError> {
+    pub fn parse_timer_key(&self, key: &[u8]) -> Result<(Timestamp, Due), TableError> {
         let broken = || damaged("due index", "key");
         let mut rest = self.strip(key, CLASS_DUE).ok_or_else(broken)?;
         let deadline = Timestamp(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?));

@@ -91,12 +91,12 @@ impl Keys {
     }
 
     /// Returns the key range of all replica-local data of the shard.
-    pub fn local_all(&self) -> Range<Vec<u8>> {
+    pub fn all_replica_local_keys(&self) -> Range<Vec<u8>> {
         self.class(CLASS_LOCAL, 0)..self.class(CLASS_LOCAL + 1, 0)
     }
 
-    /// Parses the room and document from a key of [`Self::local_all`].
-    pub fn parse_local(&self, key: &[u8]) -> Result<(RoomUid, DocumentNumber), TableError> {
+    /// Parses the room and document from a key of [`Self::all_replica_local_keys`].
+    pub fn parse_replica_local_key(&self, key: &[u8]) -> Result<(RoomUid, DocumentNumber), TableError> {
         let broken = || damaged("local document data", "key");
         let mut rest = self.strip(key, CLASS_LOCAL).ok_or_else(broken)?;
         let slot = Slot(u16::from_be_bytes(take(&mut rest).ok_or_else(broken)?));

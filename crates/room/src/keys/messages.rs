@@ -12,7 +12,7 @@ impl Keys {
     }
 
     pub fn message(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
-        self.by_revision(room, Tag::Message, revision)
+        self.key_with_revision(room, Tag::Message, revision)
     }
 
     /// Returns the key range of the messages with revisions above `after`.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{QueueName, RoomUid, Timestamp};
 
-use super::{Keys, Tag, escape, parse_last, take, unescape};
+use super::{Keys, Tag, escape, parse_trailing_name, take, unescape};
 use crate::TableError;
 use crate::codec::{Record, damaged};
 
@@ -32,7 +32,7 @@ impl Keys {
 
     /// Parses the queue name from a key of [`Self::queue_directory_all`].
     pub fn parse_queue_name(&self, key: &[u8]) -> Result<QueueName, TableError> {
-        parse_last(self, key)?.ok_or_else(|| damaged("queue directory", "key"))
+        parse_trailing_name(self, key)?.ok_or_else(|| damaged("queue directory", "key"))
     }
 
     fn queue(&self, room: RoomUid, tag: Tag, queue: QueueNumber, capacity: usize) -> Vec<u8> {
@@ -45,33 +45,33 @@ impl Keys {
         self.queue(room, Tag::QueueHeader, queue, 0)
     }
 
-    fn queue_item(&self, room: RoomUid, tag: Tag, queue: QueueNumber, item: u64) -> Vec<u8> {
+    fn item_key_with_tag(&self, room: RoomUid, tag: Tag, queue: QueueNumber, item: u64) -> Vec<u8> {
         let mut key = self.queue(room, tag, queue, 8);
         key.extend_from_slice(&item.to_be_bytes());
         key
     }
 
     pub fn item(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::Item, queue, item)
+        self.item_key_with_tag(room, Tag::Item, queue, item)
     }
 
     pub fn in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::InFlight, queue, item)
+        self.item_key_with_tag(room, Tag::InFlight, queue, item)
     }
 
     /// Returns the key that records the acknowledgements for one block of item numbers.
     pub fn acked(&self, room: RoomUid, queue: QueueNumber, block: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::Acked, queue, block)
+        self.item_key_with_tag(room, Tag::Acked, queue, block)
     }
 
     /// Returns the key of the pack of items that begins with item number `first`.
     pub fn pack(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::Pack, queue, first)
+        self.item_key_with_tag(room, Tag::Pack, queue, first)
     }
 
     /// Returns the key that holds the item bodies of a pack.
     pub fn bodies(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::Bodies, queue, first)
+        self.item_key_with_tag(room, Tag::Bodies, queue, first)
     }
 
     /// Returns the key of a ready item. Higher priorities sort first.
@@ -84,19 +84,19 @@ impl Keys {
 
     /// Returns the key range of all ready items of a queue, in delivery order.
     pub fn all_ready(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.all_of_queue(room, Tag::Ready, queue)
+        self.queue_key_range_with_tag(room, Tag::Ready, queue)
     }
 
     pub fn all_in_flight(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.all_of_queue(room, Tag::InFlight, queue)
+        self.queue_key_range_with_tag(room, Tag::InFlight, queue)
     }
 
     pub fn delayed_until(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
-        self.queue_item(room, Tag::DelayedUntil, queue, item)
+        self.item_key_with_tag(room, Tag::DelayedUntil, queue, item)
     }
 
     pub fn delayed(&self, room: RoomUid, queue: QueueNumber, due: Timestamp, item: u64) -> Vec<u8> {
-        self.time_and_item(room, Tag::Delayed, queue, due, item)
+        self.time_and_item_key(room, Tag::Delayed, queue, due, item)
     }
 
     /// Returns the key range of the delayed items that become ready at `due` or later.
@@ -105,19 +105,19 @@ impl Keys {
     }
 
     pub fn all_delayed(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.all_of_queue(room, Tag::Delayed, queue)
+        self.queue_key_range_with_tag(room, Tag::Delayed, queue)
     }
 
     pub fn expiry(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp, item: u64) -> Vec<u8> {
-        self.time_and_item(room, Tag::Expiry, queue, expires, item)
+        self.time_and_item_key(room, Tag::Expiry, queue, expires, item)
     }
 
     /// Returns the key range of the items that expire at `expires` or later.
     pub fn expiries_from(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
-        self.expiry(room, queue, expires, 0)..self.all_of_queue(room, Tag::Expiry, queue).end
+        self.expiry(room, queue, expires, 0)..self.queue_key_range_with_tag(room, Tag::Expiry, queue).end
     }
 
-    fn time_and_item(&self, room: RoomUid, tag: Tag, queue: QueueNumber, time: Timestamp, item: u64) -> Vec<u8> {
+    fn time_and_item_key(&self, room: RoomUid, tag: Tag, queue: QueueNumber, time: Timestamp, item: u64) -> Vec<u8> {
         let mut key = self.queue(room, tag, queue, 16);
         key.extend_from_slice(&time.0.to_be_bytes());
         key.extend_from_slice(&item.to_be_bytes());
@@ -131,13 +131,13 @@ impl Keys {
         Ok((Timestamp(number(&end[..8])), number(&end[8..])))
     }
 
-    pub fn sent_message(&self, room: RoomUid, queue: QueueNumber, message: &[u8]) -> Vec<u8> {
+    pub fn message_id_key(&self, room: RoomUid, queue: QueueNumber, message: &[u8]) -> Vec<u8> {
         let mut key = self.queue(room, Tag::SentMessage, queue, message.len() + 2);
         escape(message, &mut key);
         key
     }
 
-    pub fn forget_message(&self, room: RoomUid, queue: QueueNumber, at: Timestamp, message: &[u8]) -> Vec<u8> {
+    pub fn message_id_expiry_key(&self, room: RoomUid, queue: QueueNumber, at: Timestamp, message: &[u8]) -> Vec<u8> {
         let mut key = self.queue(room, Tag::ForgetMessage, queue, message.len() + 10);
         key.extend_from_slice(&at.0.to_be_bytes());
         escape(message, &mut key);
@@ -145,14 +145,14 @@ impl Keys {
     }
 
     /// Returns the key range of the message ids that expire at `at` or later.
-    pub fn forget_messages(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
+    pub fn message_id_expiries_from(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
         let mut from = self.queue(room, Tag::ForgetMessage, queue, 8);
         from.extend_from_slice(&at.0.to_be_bytes());
-        from..self.all_of_queue(room, Tag::ForgetMessage, queue).end
+        from..self.queue_key_range_with_tag(room, Tag::ForgetMessage, queue).end
     }
 
     /// Parses the expiry time and message id from a key built by [`Self::forget_message`].
-    pub fn parse_forget_message(&self, key: &[u8]) -> Result<(Timestamp, Vec<u8>), TableError> {
+    pub fn parse_message_id_expiry_key(&self, key: &[u8]) -> Result<(Timestamp, Vec<u8>), TableError> {
         let broken = || damaged("messages to forget", "key");
         let (_, mut rest) = self.parse_room_data(key)?;
         let [_, _, _, _] = take::<4>(&mut rest).ok_or_else(broken)?;
@@ -176,7 +176,7 @@ impl Keys {
     }
 
     pub fn all_grouped(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.all_of_queue(room, Tag::Grouped, queue)
+        self.queue_key_range_with_tag(room, Tag::Grouped, queue)
     }
 
     pub fn consumer(&self, room: RoomUid, queue: QueueNumber, consumer: &str) -> Vec<u8> {
@@ -186,7 +186,7 @@ impl Keys {
     }
 
     pub fn consumers(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.all_of_queue(room, Tag::Consumer, queue)
+        self.queue_key_range_with_tag(room, Tag::Consumer, queue)
     }
 
     /// Parses the consumer name from a key of [`Self::consumers`].
@@ -198,7 +198,7 @@ impl Keys {
         String::from_utf8(name).map_err(|_| broken())
     }
 
-    fn all_of_queue(&self, room: RoomUid, tag: Tag, queue: QueueNumber) -> Range<Vec<u8>> {
+    fn queue_key_range_with_tag(&self, room: RoomUid, tag: Tag, queue: QueueNumber) -> Range<Vec<u8>> {
         let from = self.queue(room, tag, queue, 0);
         let to = match queue.0.checked_add(1) {
             Some(next) => self.queue(room, tag, QueueNumber(next), 0),
@@ -209,7 +209,7 @@ impl Keys {
 
     /// Returns the range from `first` to the end of its index, for keys that end with an item number: [`Self::ready`],
     /// [`Self::in_flight`], [`Self::acked`], [`Self::grouped`], [`Self::pack`].
-    pub fn items_from(first: Vec<u8>) -> Range<Vec<u8>> {
+    pub fn range_to_end_of_index(first: Vec<u8>) -> Range<Vec<u8>> {
         let mut end = first[..first.len() - 8].to_vec();
         end.extend_from_slice(&[0xff; 9]);
         first..end

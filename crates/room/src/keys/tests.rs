@@ -38,11 +38,11 @@ proptest! {
     #[test]
     fn due_keys_round_trip_and_sort_by_deadline(a in (any::<u64>(), due()), b in (any::<u64>(), due())) {
         let key = |(deadline, due): &(u64, Due)| KEYS.due(Timestamp(*deadline), due);
-        prop_assert_eq!(KEYS.parse_due(&key(&a)).unwrap(), (Timestamp(a.0), a.1.clone()));
+        prop_assert_eq!(KEYS.parse_timer_key(&key(&a)).unwrap(), (Timestamp(a.0), a.1.clone()));
         if a.0 != b.0 {
             prop_assert_eq!(key(&a).cmp(&key(&b)), a.0.cmp(&b.0));
         }
-        prop_assert!(KEYS.due_from(Timestamp(0)) <= key(&a) && key(&a) < KEYS.due_end());
+        prop_assert!(KEYS.due_from(Timestamp(0)) <= key(&a) && key(&a) < KEYS.timer_index_end_key());
     }
 
     #[test]
@@ -61,7 +61,7 @@ proptest! {
             let (left, right) = (make(room, queue, a), make(room, queue, b));
             prop_assert_eq!(left.cmp(&right), a.cmp(&b));
             prop_assert_eq!(Keys::parse_item(&left).unwrap(), a);
-            let range = Keys::items_from(make(room, queue, 0));
+            let range = Keys::range_to_end_of_index(make(room, queue, 0));
             prop_assert!(range.contains(&left));
             prop_assert!(!range.contains(&make(room, QueueNumber(queue.0.wrapping_add(1)), a)));
         }
@@ -72,7 +72,7 @@ proptest! {
         let queue = QueueNumber(queue);
         let (left, right) = (KEYS.ready(room, queue, a.0, a.1), KEYS.ready(room, queue, b.0, b.1));
         prop_assert_eq!(left.cmp(&right), b.0.cmp(&a.0).then(a.1.cmp(&b.1)));
-        let of_priority = Keys::items_from(KEYS.ready(room, queue, a.0, 0));
+        let of_priority = Keys::range_to_end_of_index(KEYS.ready(room, queue, a.0, 0));
         prop_assert_eq!(of_priority.contains(&right), a.0 == b.0);
         prop_assert!(KEYS.all_ready(room, queue).contains(&left));
     }
@@ -99,9 +99,9 @@ proptest! {
         room in uid(), queue: u32, other: u32, at: u64, later: u64, text: Vec<u8>, name: String, item: u64,
     ) {
         let (queue, other) = (QueueNumber(queue), QueueNumber(other));
-        let forget = KEYS.forget_message(room, other, Timestamp(later), &text);
-        prop_assert_eq!(KEYS.parse_forget_message(&forget).unwrap(), (Timestamp(later), text.clone()));
-        let range = KEYS.forget_messages(room, queue, Timestamp(at));
+        let forget = KEYS.message_id_expiry_key(room, other, Timestamp(later), &text);
+        prop_assert_eq!(KEYS.parse_message_id_expiry_key(&forget).unwrap(), (Timestamp(later), text.clone()));
+        let range = KEYS.message_id_expiries_from(room, queue, Timestamp(at));
         prop_assert_eq!(range.contains(&forget), queue == other && later >= at);
 
         let consumer = KEYS.consumer(room, other, &name);
@@ -114,7 +114,7 @@ proptest! {
     #[test]
     fn group_key_range_contains_only_items_of_that_group(room in uid(), queue: u32, a: Vec<u8>, b: Vec<u8>, item: u64) {
         let queue = QueueNumber(queue);
-        let range = Keys::items_from(KEYS.grouped(room, queue, &a, 0));
+        let range = Keys::range_to_end_of_index(KEYS.grouped(room, queue, &a, 0));
         prop_assert_eq!(range.contains(&KEYS.grouped(room, queue, &b, item)), a == b);
         prop_assert_eq!(KEYS.item_group(room, queue, &a) == KEYS.item_group(room, queue, &b), a == b);
     }
@@ -136,8 +136,8 @@ proptest! {
             KEYS.queue_directory(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
             KEYS.ready(room, queue, 9, item), KEYS.in_flight(room, queue, item), KEYS.acked(room, queue, item),
             KEYS.delayed(room, queue, Timestamp(item), item), KEYS.delayed_until(room, queue, item),
-            KEYS.expiry(room, queue, Timestamp(item), item), KEYS.sent_message(room, queue, &id),
-            KEYS.forget_message(room, queue, Timestamp(item), &id), KEYS.item_group(room, queue, &id),
+            KEYS.expiry(room, queue, Timestamp(item), item), KEYS.message_id_key(room, queue, &id),
+            KEYS.message_id_expiry_key(room, queue, Timestamp(item), &id), KEYS.item_group(room, queue, &id),
             KEYS.grouped(room, queue, &id, item), KEYS.consumer(room, queue, "worker"),
         ];
         for key in keys(room) {
@@ -181,9 +181,9 @@ proptest! {
         ];
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), document == other);
-            prop_assert!(KEYS.local_all().contains(&key));
+            prop_assert!(KEYS.all_replica_local_keys().contains(&key));
             prop_assert!(!KEYS.room_data(room).contains(&key));
-            prop_assert_eq!(KEYS.parse_local(&key).unwrap(), (room, other));
+            prop_assert_eq!(KEYS.parse_replica_local_key(&key).unwrap(), (room, other));
         }
         let [header, chunk, update, past] = keys(document);
         let chunks = KEYS.base_chunks_from(room, document, 0);
@@ -201,11 +201,11 @@ proptest! {
     #[test]
     fn former_document_key_ranges_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
         let name = |is_longer: bool| if is_longer { "aa" } else { "a" };
-        let names = |is_longer| Keys::names_of_room(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
+        let names = |is_longer| Keys::room_name_key_prefix(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
         let range = KEYS.former_documents(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
         let former = KEYS.former_document(&names(rooms[1]), &name(paths[1]).parse().unwrap(), b);
         prop_assert_eq!(range.contains(&former), rooms[0] == rooms[1] && paths[0] == paths[1] && b >= a);
-        let range = KEYS.departures_from(&names(rooms[0]), a);
+        let range = KEYS.document_removals_range_from(&names(rooms[0]), a);
         let departure = KEYS.departure(&names(rooms[1]), b);
         prop_assert_eq!(range.contains(&departure), rooms[0] == rooms[1] && b >= a);
         prop_assert!(!range.contains(&KEYS.departures(&names(rooms[1]))));
@@ -226,11 +226,11 @@ proptest! {
     fn parsing_arbitrary_keys_never_panics(key: Vec<u8>) {
         for class in 1..7 {
             let key = [&[0, 3, class][..], &key].concat();
-            let _ = (KEYS.parse_due(&key), KEYS.parse_directory(&key), KEYS.parse_room_data(&key));
-            let _ = (KEYS.parse_local(&key), KEYS.parse_document_path(&key), KEYS.parse_document_number(&key));
-            let _ = (KEYS.parse_forget_message(&key), KEYS.parse_consumer(&key), Keys::parse_time_and_item(&key));
+            let _ = (KEYS.parse_timer_key(&key), KEYS.parse_directory(&key), KEYS.parse_room_data(&key));
+            let _ = (KEYS.parse_replica_local_key(&key), KEYS.parse_document_path(&key), KEYS.parse_document_number(&key));
+            let _ = (KEYS.parse_message_id_expiry_key(&key), KEYS.parse_consumer(&key), Keys::parse_time_and_item(&key));
         }
-        let _ = (KEYS.parse_due(&key), KEYS.parse_local(&key), Keys::parse_clock(&key), Keys::parse_revision(&key));
+        let _ = (KEYS.parse_timer_key(&key), KEYS.parse_replica_local_key(&key), Keys::parse_clock(&key), Keys::parse_revision(&key));
     }
 }
 
@@ -251,7 +251,7 @@ fn key_encoding_is_stable() {
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 1, 0, 0, 0, 5]
     );
     assert_eq!(KEYS.request(b"x"), [0, 3, 5, b'x']);
-    let names = Keys::names_of_room(room.slot, &"p".parse().unwrap(), &"r".parse().unwrap());
+    let names = Keys::room_name_key_prefix(room.slot, &"p".parse().unwrap(), &"r".parse().unwrap());
     let former = KEYS.former_document(&names, &"d".parse().unwrap(), 6);
     assert_eq!(former, b"\x00\x03\x07\x01\x02p\x00\x00r\x00\x00d\x00\x00\x00\x00\x00\x00\x00\x00\x00\x06");
     assert_eq!(KEYS.departures(&names), b"\x00\x03\x08\x01\x02p\x00\x00r\x00\x00");
@@ -265,8 +265,11 @@ fn key_encoding_is_stable() {
     assert_eq!(KEYS.delayed_until(room, queue, 6), of_queue(0x33, &of_item));
     assert_eq!(KEYS.in_flight(room, queue, 6), of_queue(0x34, &of_item));
     assert_eq!(KEYS.delayed(room, queue, time, 6), of_queue(0x35, &[of_time, of_item].concat()));
-    assert_eq!(KEYS.sent_message(room, queue, b"m"), of_queue(0x36, b"m\x00\x00"));
-    assert_eq!(KEYS.forget_message(room, queue, time, b"m"), of_queue(0x37, &[&of_time[..], b"m\x00\x00"].concat()));
+    assert_eq!(KEYS.message_id_key(room, queue, b"m"), of_queue(0x36, b"m\x00\x00"));
+    assert_eq!(
+        KEYS.message_id_expiry_key(room, queue, time, b"m"),
+        of_queue(0x37, &[&of_time[..], b"m\x00\x00"].concat())
+    );
     assert_eq!(KEYS.expiry(room, queue, time, 6), of_queue(0x38, &[of_time, of_item].concat()));
     assert_eq!(KEYS.grouped(room, queue, b"g", 6), of_queue(0x39, &[&b"g\x00\x00"[..], &of_item].concat()));
     assert_eq!(KEYS.item_group(room, queue, b"g"), of_queue(0x3a, b"g\x00\x00"));

@@ -21,7 +21,7 @@ use crate::{TableError, TableReads, Writes};
 /// - The document was deleted.
 /// - Another compaction finished first.
 /// - `upto` is not between the revision of the previous compaction and the document's revision.
-pub fn swap_base(
+pub fn store_compacted_document(
     reads: &dyn TableReads,
     group: GroupId,
     room: RoomUid,
@@ -51,7 +51,7 @@ pub fn swap_base(
     for pair in reads.scan(&stored.start, &end) {
         writes.insert(pair?.0.into(), None);
     }
-    let (updates, bytes) = pushed_after(reads, &keys, room, number, upto, &document)?;
+    let (updates, bytes) = count_updates_after(reads, &keys, room, number, upto, &document)?;
     let header = LocalHeader {
         base_revision: upto,
         kept_from: replaced,
@@ -68,7 +68,7 @@ pub fn swap_base(
 }
 
 /// Returns the number and total size of the updates after a revision.
-fn pushed_after(
+fn count_updates_after(
     reads: &dyn TableReads,
     keys: &Keys,
     room: RoomUid,

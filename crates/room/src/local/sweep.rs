@@ -26,18 +26,18 @@ pub fn sweep(
     limit: usize,
 ) -> Result<(Writes, Option<SweepCursor>), TableError> {
     let keys = Keys::new(group);
-    let (all, limit) = (keys.local_all(), limit.max(1));
+    let (all, limit) = (keys.all_replica_local_keys(), limit.max(1));
     let mut from = after.map_or(all.start, |cursor| keys.local_document(cursor.room, cursor.document));
     let (mut writes, mut looked_at) = (Writes::new(), 0);
     loop {
         let Some((key, _)) = reads.scan(&from, &all.end).next().transpose()? else { return Ok((writes, None)) };
-        let (room, document) = keys.parse_local(&key)?;
+        let (room, document) = keys.parse_replica_local_key(&key)?;
         if looked_at >= limit || writes.len() >= limit {
             return Ok((writes, Some(SweepCursor { room, document })));
         }
         looked_at += 1;
         let end = keys.local_document_end(room, document);
-        if is_gone(reads, group, room, document)? {
+        if is_document_or_room_deleted(reads, group, room, document)? {
             for pair in reads.scan(&key, &end) {
                 let (key, _) = pair?;
                 if writes.len() >= limit {
@@ -52,7 +52,7 @@ pub fn sweep(
     }
 }
 
-fn is_gone(
+fn is_document_or_room_deleted(
     reads: &dyn TableReads,
     group: GroupId,
     room: RoomUid,

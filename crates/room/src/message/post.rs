@@ -29,7 +29,7 @@ impl Apply for PostMessage {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let PostMessage { room, sender, message } = self;
-        state.act_as(&sender);
+        state.attribute_command_to(&sender);
         if state.active_room(room)?.is_none() {
             return Err(Refusal::RoomNotFound.into());
         }

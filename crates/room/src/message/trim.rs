@@ -28,20 +28,25 @@ pub(crate) fn trim(
     if log.due != Some(deadline) {
         return Err(damaged("due index", "a message log is due at another time"));
     }
-    let to_delete = next_step(state, room, &mut log, budget.left().min(STEP_MESSAGES))?;
+    let to_delete = next_messages_to_trim(state, room, &mut log, budget.left().min(STEP_MESSAGES))?;
     budget.spend(to_delete.len().max(1));
     to_delete.into_iter().for_each(|key| state.overlay.delete(key));
 
     let clock = state.clock();
-    let look_at = log.look_at(clock, if log.exceeds(clock) { 0 } else { SPACING_MS });
-    log.set_due(state, room, look_at);
+    let next_trim_time = log.next_trim_time(clock, if log.exceeds(clock) { 0 } else { SPACING_MS });
+    log.set_trim_timer(state, room, next_trim_time);
     state.set_message_log(room, log);
     Ok(())
 }
 
 /// Removes messages from the log's totals until the log is within its limits or the step is full. Returns the keys to
 /// delete.
-fn next_step(state: &State<'_>, room: RoomUid, log: &mut MessageLog, most: usize) -> Result<Vec<Vec<u8>>, TableError> {
+fn next_messages_to_trim(
+    state: &State<'_>,
+    room: RoomUid,
+    log: &mut MessageLog,
+    most: usize,
+) -> Result<Vec<Vec<u8>>, TableError> {
     let (range, clock) = (state.keys.messages_after(room, log.trimmed_to), state.clock());
     let (mut to_delete, mut bytes) = (Vec::new(), 0);
     for pair in state.overlay.scan(&range.start, &range.end) {

@@ -45,10 +45,10 @@ impl Apply for AckDeliveries {
             remembered.push((*item, held.attempt()));
             consumers.entry(held.consumer()).or_default().push(*item);
         }
-        settle_all(state, &mut queue, &current)?;
+        remove_acked_items(state, &mut queue, &current)?;
         queue.remember_acked(state, &remembered)?;
         for (consumer, items) in consumers {
-            queue.consumer_left(state, consumer, &items)?;
+            queue.remove_consumer_leases(state, consumer, &items)?;
         }
         let (acked, clock) = (current.len() as u64, state.clock());
         queue.header.totals.acked += acked;
@@ -188,7 +188,7 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
 /// several items (packs), then the item's own in-flight record.
 fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
-    if let Some(in_flight) = state.decoded_in_flight(room, number, item) {
+    if let Some(in_flight) = state.cached_in_flight(room, number, item) {
         return Ok(Some(Held::Alone(in_flight)));
     }
     if let Some(packed) = state.packed(room, number, item)?.filter(|packed| packed.lease().is_some()) {
@@ -223,7 +223,7 @@ impl Queue {
 }
 
 /// Removes acknowledged items. Consecutive items of the same pack cause only one write of that pack.
-fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)]) -> Result<(), TableError> {
+fn remove_acked_items(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)]) -> Result<(), TableError> {
     let pack_of = |held: &Held| match held {
         Held::Alone(_) => None,
         Held::Packed(packed) => Some(packed.first),
@@ -233,7 +233,7 @@ fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)])
             (item, Held::Alone(in_flight)) => settle(state, queue, *item, in_flight)?,
             (_, Held::Packed(packed)) => {
                 let place = |(item, _): &(u64, Held)| IndexSet::one((item - packed.first) as u32);
-                queue.settle_packed(
+                queue.remove_acked_items_from_pack(
                     state,
                     packed.first,
                     settled.iter().map(place).fold(IndexSet::default(), IndexSet::with),
@@ -241,7 +241,7 @@ fn settle_all(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)])
             }
         }
         for (item, _) in settled {
-            queue.advance_leased_from(*item);
+            queue.advance_lowest_leased_item(*item);
         }
     }
     Ok(())

@@ -46,7 +46,7 @@ impl Run {
 impl AckedBlock {
     /// Returns the attempt on which an item of this block was acknowledged, or `None` if it was not.
     pub fn attempt_of(&self, item: u64) -> Option<u32> {
-        let place = place_of(item);
+        let place = offset_in_block(item);
         let run = self.runs[..self.runs.partition_point(|run| run.first <= place)].last()?;
         (place < run.end()).then_some(run.attempt)
     }
@@ -57,7 +57,7 @@ impl AckedBlock {
         if self.attempt_of(item).is_some() {
             return;
         }
-        let first = place_of(item);
+        let first = offset_in_block(item);
         let at = self.runs.partition_point(|run| run.first < first);
         let joins_before = at > 0 && self.runs[at - 1].end() == first && self.runs[at - 1].attempt == attempt;
         let joins_after = self.runs.get(at).is_some_and(|run| run.first == first + 1 && run.attempt == attempt);
@@ -87,7 +87,7 @@ impl AckedBlock {
     }
 }
 
-fn place_of(item: u64) -> u8 {
+fn offset_in_block(item: u64) -> u8 {
     (item % BLOCK_ITEMS) as u8
 }
 

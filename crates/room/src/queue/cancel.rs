@@ -33,7 +33,7 @@ impl Apply for CancelItems {
         let mut results = Vec::with_capacity(items.len());
         let (mut cancelled, mut by_time) = (0, BTreeMap::<_, BTreeSet<u64>>::new());
         for number in items {
-            queue.unpack_undelivered(state, *number)?;
+            queue.move_undelivered_item_to_own_record(state, *number)?;
             let Some(item) = queue.find_item(state, *number)? else {
                 let packed = state.packed(room, queue.number, *number)?;
                 let is_leased = packed.is_some_and(|packed| packed.lease().is_some());
@@ -53,7 +53,7 @@ impl Apply for CancelItems {
         let revision = match cancelled {
             0 => state.revision(room)?,
             _ => {
-                queue.forget_sent(state, &by_time)?;
+                queue.delete_message_ids_of_items(state, &by_time)?;
                 queue.header.totals.removed += cancelled;
                 queue.store(state)?
             }

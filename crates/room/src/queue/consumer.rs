@@ -14,7 +14,7 @@ use conclave_types::{FeatureLevel, Timestamp};
 
 use super::ack::Held;
 use super::item_ranges::ItemRanges;
-use super::lost_lease::LeaseEnds;
+use super::lost_lease::RecentLeaseDeadlines;
 use super::{Queue, QueueHeader};
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::state::{State, load};
@@ -27,7 +27,7 @@ pub(crate) struct ConsumerRecord {
     /// Time of the last receive. At feature level 1, the fields below stay empty.
     pub last_lease: Timestamp,
     /// Deadlines and durations of the consumer's most recently expired leases.
-    pub losses: LeaseEnds,
+    pub losses: RecentLeaseDeadlines,
     /// The item that one of the consumer's unary receive calls holds, if that item is [suspected](super::suspects) of
     /// crashing a consumer.
     pub suspect: Option<u64>,
@@ -75,7 +75,7 @@ impl Record for ConsumerRecord {
         let mut record =
             ConsumerRecord { leased: reader.varint()?, last_lease: reader.time()?, ..ConsumerRecord::default() };
         if !reader.is_at_end() {
-            record.losses = LeaseEnds::read(reader)?;
+            record.losses = RecentLeaseDeadlines::read(reader)?;
             record.suspect = Some(reader.varint()?).filter(|item| *item != NO_ITEM);
             record.items = ItemRanges::read(reader)?;
         }
@@ -95,17 +95,21 @@ impl Queue {
 
     /// Like [`Self::consumer`], but also upgrades an old record. From feature level 2 on, a record without ranges of
     /// leased item numbers gets them before it is returned.
-    fn indexed_consumer(&self, state: &mut State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
+    fn consumer_with_lease_ranges(
+        &self,
+        state: &mut State<'_>,
+        consumer: &str,
+    ) -> Result<Option<ConsumerRecord>, TableError> {
         let record = self.consumer(state, consumer)?;
         if state.level < FeatureLevel(2) || record.as_ref().is_none_or(|record| !record.items.is_empty()) {
             return Ok(record);
         }
-        self.index_leases(state)?;
+        self.add_lease_ranges_to_consumers(state)?;
         self.consumer(state, consumer)
     }
 
     /// Writes the ranges of leased item numbers into the records of all consumers.
-    fn index_leases(&self, state: &mut State<'_>) -> Result<(), TableError> {
+    fn add_lease_ranges_to_consumers(&self, state: &mut State<'_>) -> Result<(), TableError> {
         let mut consumers: BTreeMap<String, ItemRanges> = BTreeMap::new();
         for (item, _, held) in self.all_leases(state)? {
             consumers.entry(held.consumer().to_owned()).or_default().add(item);
@@ -125,13 +129,13 @@ impl Queue {
 
     /// Returns the leases of a consumer, by item.
     pub fn leases_of(&self, state: &mut State<'_>, consumer: &str) -> Result<Vec<(u64, Held)>, TableError> {
-        let Some(record) = self.indexed_consumer(state, consumer)? else { return Ok(Vec::new()) };
+        let Some(record) = self.consumer_with_lease_ranges(state, consumer)? else { return Ok(Vec::new()) };
         let mut leases = Vec::new();
         for items in record.ranges(&self.header) {
             // Several items can share one record (a pack), keyed by the first of them. That key may be below the start
             // of this range.
             let first = state.packed(self.room, self.number, items.start)?.map_or(items.start, |packed| packed.first);
-            let found = self.leases_among(state, items, first)?.into_iter();
+            let found = self.leases_in_item_range(state, items, first)?.into_iter();
             leases.extend(found.filter(|(_, _, held)| held.consumer() == consumer).map(|(item, _, held)| (item, held)));
         }
         Ok(leases)
@@ -139,14 +143,14 @@ impl Queue {
 
     /// Records that a consumer leased items. The caller has already stored the leases. `suspect` is set if a unary
     /// receive call got an item that is suspected of crashing a consumer.
-    pub fn consumer_took(
+    pub fn add_consumer_leases(
         &mut self,
         state: &mut State<'_>,
         consumer: &str,
         items: &[u64],
         suspect: Option<u64>,
     ) -> Result<(), TableError> {
-        let mut record = self.indexed_consumer(state, consumer)?.unwrap_or_default();
+        let mut record = self.consumer_with_lease_ranges(state, consumer)?.unwrap_or_default();
         record.leased += items.len() as u64;
         record.last_lease = state.clock();
         if state.level >= FeatureLevel(2) {
@@ -159,7 +163,12 @@ impl Queue {
     }
 
     /// Records that a consumer does not hold these items any more.
-    pub fn consumer_left(&mut self, state: &mut State<'_>, consumer: &str, items: &[u64]) -> Result<(), TableError> {
+    pub fn remove_consumer_leases(
+        &mut self,
+        state: &mut State<'_>,
+        consumer: &str,
+        items: &[u64],
+    ) -> Result<(), TableError> {
         let (mut record, count) = (self.consumer(state, consumer)?.unwrap_or_default(), items.len() as u64);
         let left = record.leased.checked_sub(count);
         record.leased = left.ok_or_else(|| damaged(ConsumerRecord::NAME, "it holds less than is in flight"))?;
@@ -181,7 +190,7 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lost_lease::LeaseEnd;
+    use super::super::lost_lease::LeaseDeadline;
     use super::*;
 
     #[test]
@@ -191,7 +200,7 @@ mod tests {
         assert_eq!(ConsumerRecord::decode(record.encode()), Ok(record.clone()));
         record.items.add(7);
         assert_eq!(&record.encode()[..], [1, 5, 6, 0, 0, 7, 1]);
-        record.losses.add(LeaseEnd { deadline: Timestamp(9), lease_ms: 8 });
+        record.losses.add(LeaseDeadline { deadline: Timestamp(9), lease_ms: 8 });
         record.suspect = Some(7);
         assert_eq!(&record.encode()[..], [1, 5, 6, 1, 9, 8, 7, 7, 1]);
         assert_eq!(ConsumerRecord::decode(record.encode()), Ok(record));

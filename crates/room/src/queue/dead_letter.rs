@@ -51,7 +51,7 @@ impl Queue {
         dead_letters.header.last_item += 1;
         dead_letters.header.totals.sent += 1;
         dead_letters.place(state, dead_letters.header.last_item, letter, None)?;
-        dead_letters.store_at(state, revision)
+        dead_letters.store_at_revision(state, revision)
     }
 
     /// Returns the dead-letter queue for this item, or `None` if the item cannot be dead-lettered.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::Timestamp;
 
 use super::Queue;
-use super::expire::{due_entries, scan_start};
+use super::expire::{expired_index_entries, scan_start};
 use super::item::SentMessage;
 use crate::advance::Budget;
 use crate::codec::Record;
@@ -15,9 +15,9 @@ use crate::{TableError, TableReads, Tables};
 
 impl Queue {
     /// Returns the number of the item sent with this message id, if the id is still in the deduplication window.
-    pub fn sent_before(&self, state: &State<'_>, message: &[u8]) -> Result<Option<u64>, TableError> {
+    pub fn item_sent_with_message_id(&self, state: &State<'_>, message: &[u8]) -> Result<Option<u64>, TableError> {
         let record: Option<SentMessage> =
-            load(&state.overlay, &state.keys.sent_message(self.room, self.number, message))?;
+            load(&state.overlay, &state.keys.message_id_key(self.room, self.number, message))?;
         Ok(record.filter(|record| record.forget_at > state.clock()).map(|record| record.item))
     }
 
@@ -27,13 +27,15 @@ impl Queue {
             return Ok(());
         }
         let forget_at = state.clock().plus_ms(window);
-        let key = state.keys.sent_message(self.room, self.number, message);
+        let key = state.keys.message_id_key(self.room, self.number, message);
         if let Some(SentMessage { forget_at, .. }) = load(&state.overlay, &key)? {
             // The previous record for this id has expired but was not deleted yet.
-            state.overlay.delete(state.keys.forget_message(self.room, self.number, forget_at, message));
+            state.overlay.delete(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message));
         }
         state.overlay.put(key, SentMessage { item, forget_at }.encode());
-        state.overlay.put(state.keys.forget_message(self.room, self.number, forget_at, message), bytes::Bytes::new());
+        state
+            .overlay
+            .put(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message), bytes::Bytes::new());
         self.watch(state, QueueTimer::Deduplication, forget_at);
         Ok(())
     }
@@ -43,7 +45,7 @@ impl Queue {
     ///
     /// An id is found by its expiry time, computed as the send time plus the current deduplication window. If the
     /// window was changed after the send, the id is not found and stays stored.
-    pub fn forget_sent(
+    pub fn delete_message_ids_of_items(
         &mut self,
         state: &mut State<'_>,
         items: &BTreeMap<Timestamp, BTreeSet<u64>>,
@@ -51,12 +53,12 @@ impl Queue {
         let keys = state.keys;
         for (send_time, items) in items {
             let forget_at = send_time.plus_ms(self.header.settings.deduplication_window_ms);
-            let from = keys.forget_messages(self.room, self.number, forget_at).start;
-            let to = keys.forget_messages(self.room, self.number, forget_at.plus_ms(1)).start;
+            let from = keys.message_id_expiries_from(self.room, self.number, forget_at).start;
+            let to = keys.message_id_expiries_from(self.room, self.number, forget_at.plus_ms(1)).start;
             let pairs: Vec<_> = state.overlay.scan(&from, &to).collect::<Result<_, _>>()?;
             for (key, _) in pairs {
-                let (_, message) = keys.parse_forget_message(&key)?;
-                let sent = keys.sent_message(self.room, self.number, &message);
+                let (_, message) = keys.parse_message_id_expiry_key(&key)?;
+                let sent = keys.message_id_key(self.room, self.number, &message);
                 let record: Option<SentMessage> = load(&state.overlay, &sent)?;
                 if record.is_some_and(|record| items.contains(&record.item)) {
                     state.overlay.delete(key.into());
@@ -68,19 +70,21 @@ impl Queue {
     }
 
     /// Deletes expired message ids, earliest first.
-    pub fn forget_messages(
+    pub fn delete_expired_message_ids(
         &mut self,
         state: &mut State<'_>,
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<(), TableError> {
-        let (keys, range) = (state.keys, state.keys.forget_messages(self.room, self.number, scan_start(deadline)));
-        let mut over = due_entries(state, &range, |key| Ok(keys.parse_forget_message(key)?.0), budget)?;
+        let (keys, range) =
+            (state.keys, state.keys.message_id_expiries_from(self.room, self.number, scan_start(deadline)));
+        let mut over =
+            expired_index_entries(state, &range, |key| Ok(keys.parse_message_id_expiry_key(key)?.0), budget)?;
         while let Some((key, _)) = over.take(budget) {
             budget.spend(1);
-            let (_, message) = keys.parse_forget_message(&key)?;
+            let (_, message) = keys.parse_message_id_expiry_key(&key)?;
             state.overlay.delete(key.into());
-            state.overlay.delete(keys.sent_message(self.room, self.number, &message));
+            state.overlay.delete(keys.message_id_key(self.room, self.number, &message));
         }
         if let Some(at) = over.next {
             self.watch(state, QueueTimer::Deduplication, at);

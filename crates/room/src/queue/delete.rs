@@ -34,7 +34,7 @@ impl Apply for DeleteQueue {
         if queue.header.items() > 0 {
             return Err(Refusal::QueueNotEmpty.into());
         }
-        let is_heir_counted = count_its_dead_letters(state, room, name)?;
+        let is_heir_counted = count_dead_letter_queue_towards_limit(state, room, name)?;
         let mut header = state.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
         let was_counted = queue.header.standing == QueueStatus::Counted;
         let live_queues = (header.live_queues + u32::from(is_heir_counted)).checked_sub(was_counted.into());
@@ -59,7 +59,11 @@ impl Apply for DeleteQueue {
 /// Makes the automatic dead-letter queue of a deleted queue count towards the room's queue limit. Otherwise a client
 /// could leave any number of uncounted dead-letter queues behind by creating and deleting queues. Returns true if there
 /// was such a queue.
-fn count_its_dead_letters(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<bool, TableError> {
+fn count_dead_letter_queue_towards_limit(
+    state: &mut State<'_>,
+    room: RoomUid,
+    name: &QueueName,
+) -> Result<bool, TableError> {
     let heir = default_dead_letter_name(name)?;
     // The dead-letter name is the queue's name, truncated to fit, plus `.dead`. For a name of maximum length that ends
     // in `.dead`, that gives the same name again.

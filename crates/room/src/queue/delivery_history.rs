@@ -168,7 +168,7 @@ impl DeliveryHistory {
     }
 
     /// Writes all fields except `attempts`.
-    pub(super) fn write_rest(&self, writer: &mut Writer) {
+    pub(super) fn write_history_without_attempts(&self, writer: &mut Writer) {
         self.failures.iter().for_each(|failure| failure.write(writer));
         if self.released > 0 {
             writer.varint(RELEASED.into());
@@ -176,7 +176,10 @@ impl DeliveryHistory {
         }
     }
 
-    pub(super) fn read_rest(attempts: u32, reader: &mut Reader) -> Result<DeliveryHistory, TableError> {
+    pub(super) fn read_history_without_attempts(
+        attempts: u32,
+        reader: &mut Reader,
+    ) -> Result<DeliveryHistory, TableError> {
         let mut history = DeliveryHistory { attempts, ..DeliveryHistory::default() };
         while !reader.is_at_end() {
             match reader.u32()? {
@@ -193,12 +196,12 @@ impl Record for DeliveryHistory {
 
     fn write(&self, writer: &mut Writer) {
         writer.varint(self.attempts.into());
-        self.write_rest(writer);
+        self.write_history_without_attempts(writer);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let attempts = reader.u32()?;
-        DeliveryHistory::read_rest(attempts, reader)
+        DeliveryHistory::read_history_without_attempts(attempts, reader)
     }
 }
 

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use conclave_types::{FeatureLevel, Revision, RoomUid, Timestamp};
 
 use super::ack::Held;
-use super::lost_lease::{LostLease, are_close_to_later};
+use super::lost_lease::{LostLease, lost_together_with_later_lease};
 use super::nack::FailedDelivery;
-use super::packed::{first_pack_of, leased_packs};
+use super::packed::{leased_packs, lowest_possible_pack_start};
 use super::place::Left;
 use super::{AckedBlock, DeliveryHistory, InFlight, Packed, Queue, block_of};
 use crate::advance::Budget;
@@ -30,14 +30,14 @@ fn next_scan(head: Timestamp, clock: Timestamp) -> Timestamp {
 
 /// Entries of a time index whose deadlines have passed.
 #[derive(Default)]
-pub(crate) struct DueEntries {
+pub(crate) struct ExpiredIndexEntries {
     /// Deadline, key and value of each entry, earliest first.
     pairs: VecDeque<(Timestamp, Bytes, Bytes)>,
     /// Time of the next scan. Only valid after all entries were taken.
     pub next: Option<Timestamp>,
 }
 
-impl DueEntries {
+impl ExpiredIndexEntries {
     /// Returns the next key and value, or `None` once the budget is spent. The caller charges the budget for each
     /// entry.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
@@ -53,13 +53,13 @@ impl DueEntries {
 
 /// Returns the entries of a time-ordered index whose deadlines have passed, as many as the budget allows. Also returns
 /// the time of the next scan.
-pub(crate) fn due_entries(
+pub(crate) fn expired_index_entries(
     state: &State<'_>,
     range: &Range<Vec<u8>>,
     time_of: impl Fn(&[u8]) -> Result<Timestamp, TableError>,
     budget: &Budget,
-) -> Result<DueEntries, TableError> {
-    let (clock, mut over) = (state.clock(), DueEntries::default());
+) -> Result<ExpiredIndexEntries, TableError> {
+    let (clock, mut over) = (state.clock(), ExpiredIndexEntries::default());
     for pair in state.overlay.scan(&range.start, &range.end) {
         let (key, value) = pair?;
         let time = time_of(&key)?;
@@ -91,19 +91,19 @@ pub(crate) fn fire(
     let mut queue = Queue::open(state, room, number)?;
     queue.fired(state, timer, deadline)?;
     let is_seen = match timer {
-        QueueTimer::Leases => queue.end_leases(state, budget, revision)?,
-        QueueTimer::Delayed => queue.end_delays(state, deadline, budget)?,
+        QueueTimer::Leases => queue.fail_expired_leases(state, budget, revision)?,
+        QueueTimer::Delayed => queue.requeue_items_after_delay(state, deadline, budget)?,
         QueueTimer::Expiry => queue.expire_items(state, deadline, budget)?,
         QueueTimer::Acked => {
-            queue.forget_acked(state, budget)?;
+            queue.delete_expired_ack_records(state, budget)?;
             false
         }
         QueueTimer::Deduplication => {
-            queue.forget_messages(state, deadline, budget)?;
+            queue.delete_expired_message_ids(state, deadline, budget)?;
             false
         }
     };
-    if queue.is_forgotten()
+    if queue.is_deleted_without_timers()
         && let Some(mut header) = state.room(room)?
     {
         let left = header.deleted_queues.checked_sub(1);
@@ -111,7 +111,7 @@ pub(crate) fn fire(
         state.set_room(room, Some(header));
     }
     match is_seen {
-        true => queue.store_at(state, revision)?,
+        true => queue.store_at_revision(state, revision)?,
         false => queue.store_without_revision(state),
     }
     Ok(is_seen)
@@ -128,7 +128,7 @@ struct Leases {
 
 impl Queue {
     /// Ends expired leases and handles their items as failed deliveries.
-    fn end_leases(
+    fn fail_expired_leases(
         &mut self,
         state: &mut State<'_>,
         budget: &mut Budget,
@@ -138,7 +138,7 @@ impl Queue {
         let is_seen = !leases.over.is_empty();
         state.endings.leases += leases.over.len() as u64;
         for lost in leases.over {
-            let kind = self.record_loss(state, &lost)?;
+            let kind = self.record_expired_lease(state, &lost)?;
             let in_flight = self.end_lease(state, lost.item, lost.held)?;
             let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
             self.handle_failed_delivery(state, lost.item, in_flight, failed, revision)?;
@@ -159,7 +159,7 @@ impl Queue {
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
-            are_close = are_close_to_later(&all);
+            are_close = lost_together_with_later_lease(&all);
         }
         for ((item, deadline, held), is_close_to_later) in all.into_iter().zip(are_close) {
             let next_scan = match deadline < clock {
@@ -180,13 +180,13 @@ impl Queue {
     /// Returns all in-flight items in item order, with their lease deadlines.
     pub fn all_leases(&self, state: &State<'_>) -> Result<Vec<(u64, Timestamp, Held)>, TableError> {
         let items = self.header.leased_from..self.header.last_item + 1;
-        let first_pack = first_pack_of(items.start);
-        self.leases_among(state, items, first_pack)
+        let first_pack = lowest_possible_pack_start(items.start);
+        self.leases_in_item_range(state, items, first_pack)
     }
 
     /// Like [`Self::all_leases`], for a range of items. Items can share a record (a pack), keyed by the first of them.
     /// The scan of packs starts at `first_pack`, so every pack with an item of the range must begin there or later.
-    pub fn leases_among(
+    pub fn leases_in_item_range(
         &self,
         state: &State<'_>,
         items: Range<u64>,
@@ -215,14 +215,14 @@ impl Queue {
     }
 
     /// Makes delayed items ready once their delay has ended.
-    fn end_delays(
+    fn requeue_items_after_delay(
         &mut self,
         state: &mut State<'_>,
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
         let range = state.keys.delayed_from(self.room, self.number, scan_start(deadline));
-        let mut over = due_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
+        let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut is_seen = false;
         while let Some((key, value)) = over.take(budget) {
             let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
@@ -253,7 +253,7 @@ impl Queue {
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
         let range = state.keys.expiries_from(self.room, self.number, scan_start(deadline));
-        let mut over = due_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
+        let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut expired = 0;
         while let Some((key, _)) = over.take(budget) {
             let number = Keys::parse_item(&key)?;
@@ -278,9 +278,9 @@ impl Queue {
     }
 
     /// Deletes expired acknowledgement blocks in order, and stops at the first block that has not expired.
-    fn forget_acked(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<(), TableError> {
+    fn delete_expired_ack_records(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<(), TableError> {
         let clock = state.clock();
-        let range = Keys::items_from(state.keys.acked(self.room, self.number, self.header.acked_from));
+        let range = Keys::range_to_end_of_index(state.keys.acked(self.room, self.number, self.header.acked_from));
         let (mut forgotten, mut next) = (Vec::new(), None);
         for pair in state.overlay.scan(&range.start, &range.end) {
             let (key, value) = pair?;

@@ -52,7 +52,11 @@ impl Apply for ExtendLeases {
                     state.set_in_flight(room, queue.number, item, Some(Arc::new(extended)));
                 }
                 Held::Packed(packed) => {
-                    queue.change_packed(state, &packed, |lease| PackLease { deadline, lease_ms, ..lease })?;
+                    queue.change_lease_of_packed_item(state, &packed, |lease| PackLease {
+                        deadline,
+                        lease_ms,
+                        ..lease
+                    })?;
                 }
             }
         }

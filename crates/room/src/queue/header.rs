@@ -127,7 +127,7 @@ impl Meter {
     }
 
     /// Returns the event counts of the last complete window.
-    pub fn last_at(mut self, clock: Timestamp) -> Flow {
+    pub fn last_complete_window(mut self, clock: Timestamp) -> Flow {
         self.at(clock);
         self.last
     }
@@ -163,7 +163,7 @@ impl QueueHeader {
     }
 
     /// Returns the priorities that have items in the ready index, highest first.
-    pub fn used_levels(&self) -> impl DoubleEndedIterator<Item = (u8, &Level)> {
+    pub fn priorities_with_ready_items(&self) -> impl DoubleEndedIterator<Item = (u8, &Level)> {
         let levels = self.levels.iter().enumerate().rev().filter(|(_, level)| level.count > 0);
         levels.map(|(priority, level)| (priority as u8, level))
     }
@@ -368,8 +368,8 @@ mod tests {
     fn meter_reports_the_last_complete_window() {
         let mut meter = Meter::default();
         meter.at(Timestamp(METER_MS)).sent = 7;
-        assert_eq!(meter.last_at(Timestamp(METER_MS + 1)).sent, 0);
-        assert_eq!(meter.last_at(Timestamp(2 * METER_MS)).sent, 7);
-        assert_eq!(meter.last_at(Timestamp(3 * METER_MS)).sent, 0);
+        assert_eq!(meter.last_complete_window(Timestamp(METER_MS + 1)).sent, 0);
+        assert_eq!(meter.last_complete_window(Timestamp(2 * METER_MS)).sent, 7);
+        assert_eq!(meter.last_complete_window(Timestamp(3 * METER_MS)).sent, 0);
     }
 }

@@ -152,14 +152,14 @@ impl Record for InFlight {
         write_receiver(&self.receiver, self.loss_mark, self.lease_ms, writer);
         writer.u8(self.has_options.into());
         writer.varint(self.bytes);
-        self.history.write_rest(writer);
+        self.history.write_history_without_attempts(writer);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (deadline, attempts, consumer) = (reader.time()?, reader.u32()?, reader.text()?);
         let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
         let (has_options, bytes) = (reader.flag()?, reader.varint()?);
-        let history = DeliveryHistory::read_rest(attempts, reader)?;
+        let history = DeliveryHistory::read_history_without_attempts(attempts, reader)?;
         Ok(InFlight { deadline, lease_ms, consumer, receiver, loss_mark, has_options, bytes, history })
     }
 }

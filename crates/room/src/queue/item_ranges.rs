@@ -37,7 +37,7 @@ impl ItemRanges {
         if self.0.get(index + 1).is_some_and(|next| next.start == self.0[index].end) {
             self.join(index);
         }
-        self.enforce_limit();
+        self.merge_closest_ranges_if_over_limit();
     }
 
     pub fn remove(&mut self, item: u64) {
@@ -45,11 +45,11 @@ impl ItemRanges {
         if let Some(range) = self.0.get(index).filter(|range| range.start <= item) {
             let halves = [range.start..item, item + 1..range.end];
             drop(self.0.splice(index..=index, halves.into_iter().filter(|half| !half.is_empty())));
-            self.enforce_limit();
+            self.merge_closest_ranges_if_over_limit();
         }
     }
 
-    fn enforce_limit(&mut self) {
+    fn merge_closest_ranges_if_over_limit(&mut self) {
         let gap = |index: &usize| self.0[index + 1].start - self.0[*index].end;
         if self.0.len() > MAX_RANGES
             && let Some(smallest) = (0..self.0.len() - 1).min_by_key(gap)

@@ -19,7 +19,7 @@ use conclave_types::{DeliveryId, FeatureLevel, QueueName, RoomUid, Timestamp};
 
 use super::lost_lease::stored_lease_ms;
 use super::pack::{FIRST_ATTEMPT, IndexSet, PackLease};
-use super::packed::{ItemReader, first_pack_of, leased_packs};
+use super::packed::{ItemReader, leased_packs, lowest_possible_pack_start};
 use super::place::ReadyItem;
 use super::{DeliveryHistory, InFlight, Item, LossMark, Queue, QueueState};
 use crate::codec::Record;
@@ -63,7 +63,7 @@ impl Apply for LeaseItems {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let queue = Queue::find_for(state, self.room, &self.queue, self.create)?;
+        let queue = Queue::find_queue_or_create_if(state, self.room, &self.queue, self.create)?;
         let deliveries = if self.may_be_retry() { self.held(state, &queue)? } else { Vec::new() };
         if !deliveries.is_empty() {
             return Ok(self.unchanged(state, deliveries)?);
@@ -91,7 +91,7 @@ impl LeaseItems {
         if settings.state != QueueState::Active {
             return Ok(0);
         }
-        let available = queue.header.ready() + self.available_suspects(state, queue)?;
+        let available = queue.header.ready() + self.receivable_suspect_item_count(state, queue)?;
         let mut most = available.min(u64::from(self.max_items)).min(MAX_BATCH_ITEMS as u64);
         if self.take {
             return Ok(most as usize);
@@ -108,7 +108,7 @@ impl LeaseItems {
 
     /// Returns the number of items that are suspected of crashing a consumer, or 0 if this consumer may not receive
     /// such an item now.
-    fn available_suspects(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
+    fn receivable_suspect_item_count(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
             return Ok(0);
@@ -118,7 +118,7 @@ impl LeaseItems {
         Ok(if may_receive { suspects } else { 0 })
     }
 
-    fn max_bytes(&self, level: FeatureLevel) -> usize {
+    fn max_lease_bytes(&self, level: FeatureLevel) -> usize {
         if self.is_stream() || level < FeatureLevel(2) { MAX_LEASE_BYTES } else { MAX_CALL_BYTES }
     }
 
@@ -138,7 +138,8 @@ impl LeaseItems {
         if queue.header.leased == 0 {
             return Ok(held);
         }
-        let range = Keys::items_from(state.keys.in_flight(self.room, queue.number, queue.header.leased_from));
+        let range =
+            Keys::range_to_end_of_index(state.keys.in_flight(self.room, queue.number, queue.header.leased_from));
         for pair in state.overlay.scan(&range.start, &range.end) {
             let (key, value) = pair?;
             let in_flight = InFlight::decode(value)?;
@@ -147,7 +148,7 @@ impl LeaseItems {
                 held.push(delivered(item, queue.item(state, item)?, in_flight.attempt(), in_flight.deadline));
             }
         }
-        let firsts = first_pack_of(queue.header.leased_from)..u64::MAX;
+        let firsts = lowest_possible_pack_start(queue.header.leased_from)..u64::MAX;
         for pack in leased_packs(&state.overlay, &state.keys, (self.room, queue.number), &queue.header, firsts) {
             let (first, pack) = pack?;
             for lease in pack.leases.iter().filter(|lease| lease.receiver == self.receiver && !lease.is_over(clock)) {
@@ -165,7 +166,7 @@ impl LeaseItems {
         let (clock, revision) = (state.clock(), state.next_revision(self.room)?);
         let lease_ms = if self.lease_ms == 0 { queue.header.settings.lease_ms } else { self.lease_ms };
         let deadline = if self.take { clock } else { clock.plus_ms(lease_ms) };
-        let suspect = match self.available_suspects(state, &queue)? {
+        let suspect = match self.receivable_suspect_item_count(state, &queue)? {
             0 => None,
             _ => queue.take_suspect(state)?,
         };
@@ -182,7 +183,7 @@ impl LeaseItems {
         let chosen = match suspect {
             Some((ready_item, item)) => vec![Chosen { ready_item, item: Some(item) }],
             None => {
-                let most = LeaseLimits { items: most, bytes: self.max_bytes(state.level) };
+                let most = LeaseLimits { items: most, bytes: self.max_lease_bytes(state.level) };
                 choose(state, &mut queue, most, (!self.take).then_some(&lease))?
             }
         };
@@ -215,10 +216,10 @@ impl LeaseItems {
             queue.header.totals.acked += taken;
             queue.header.meter.at(clock).acked += taken;
         } else if taken > 0 {
-            queue.consumer_took(state, &self.consumer, &items, suspect_of_call)?;
+            queue.add_consumer_leases(state, &self.consumer, &items, suspect_of_call)?;
             queue.watch(state, QueueTimer::Leases, deadline.plus_ms(1));
         }
-        queue.store_at(state, revision)?;
+        queue.store_at_revision(state, revision)?;
         Ok(Outcome::Leased { deliveries, revision })
     }
 
@@ -268,10 +269,10 @@ fn choose(
         for ready_item in queue.ready_items(state, most.items - chosen.len(), most.bytes)? {
             let item = match ready_item.pack {
                 Some(_) if !state.is_awaited => None,
-                _ => Some(reader.item_at(state, queue, &ready_item)?),
+                _ => Some(reader.read_ready_item(state, queue, &ready_item)?),
             };
             if let Some(over) = item.as_ref().filter(|item| item.is_over(state.clock())) {
-                queue.take_ready(state, &ready_item)?;
+                queue.remove_from_ready_index(state, &ready_item)?;
                 queue.remove(state, ready_item.number, over)?;
                 queue.header.totals.expired += 1;
                 state.endings.expiries += 1;
@@ -292,11 +293,15 @@ fn choose(
                 break;
             }
             if ready_item.pack.is_none() {
-                queue.take_ready(state, &ready_item)?;
+                queue.remove_from_ready_index(state, &ready_item)?;
             }
             chosen.push(Chosen { ready_item, item });
         }
-        queue.take_packed(state, chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack), lease)?;
+        queue.lease_or_delete_packed_items(
+            state,
+            chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack),
+            lease,
+        )?;
         // Scan again only if this scan deleted expired items. Only then can more items be delivered: those further back
         // in the queue, or the next item of an expired item's group.
         if expired == 0 {

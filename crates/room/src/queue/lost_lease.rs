@@ -22,7 +22,7 @@ use crate::TableError;
 use crate::codec::{Reader, Writer};
 use crate::state::State;
 
-/// Maximum length of a [`LeaseEnds`] list. The list must stay short, because it is rewritten whenever its consumer
+/// Maximum length of a [`RecentLeaseDeadlines`] list. The list must stay short, because it is rewritten whenever its consumer
 /// leases or acknowledges an item.
 const MAX_LEASE_ENDS: usize = 8;
 
@@ -37,43 +37,43 @@ pub(crate) struct LostLease {
 
 /// The deadline of a lease, and its duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LeaseEnd {
+pub(crate) struct LeaseDeadline {
     pub deadline: Timestamp,
     /// Duration of the lease, or 0 if it was taken at feature level 1, which stores no durations.
     pub lease_ms: u64,
 }
 
-impl LeaseEnd {
-    fn distance_ms(&self, other: &LeaseEnd) -> u64 {
+impl LeaseDeadline {
+    fn distance_ms(&self, other: &LeaseDeadline) -> u64 {
         other.deadline.since_ms(self.deadline).max(self.deadline.since_ms(other.deadline))
     }
 
     /// True if the deadlines are at most half of the shorter lease apart. Always false for a lease taken at feature
     /// level 1, where every expired lease counts as a failed attempt.
-    fn is_close_to(&self, other: &LeaseEnd) -> bool {
+    fn may_be_from_same_crash(&self, other: &LeaseDeadline) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
         shorter_ms > 0 && self.distance_ms(other) <= shorter_ms / 2
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(LeaseEnd { deadline: reader.time()?, lease_ms: reader.varint()? })
+        Ok(LeaseDeadline { deadline: reader.time()?, lease_ms: reader.varint()? })
     }
 }
 
 /// Deadlines and durations of a consumer's leases, kept to decide whether a further lease expired because of the same
 /// crash. The durations in the list are strictly decreasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LeaseEnds(Vec<LeaseEnd>);
+pub(crate) struct RecentLeaseDeadlines(Vec<LeaseDeadline>);
 
-impl LeaseEnds {
+impl RecentLeaseDeadlines {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Adds a lease. Returns true if its deadline is so close to that of a lease added earlier that both were probably
     /// lost in one crash. Leases must be added in the order of their deadlines, ascending or descending.
-    pub fn add(&mut self, end: LeaseEnd) -> bool {
-        let is_close = self.0.iter().any(|other| other.is_close_to(&end));
+    pub fn add(&mut self, end: LeaseDeadline) -> bool {
+        let is_close = self.0.iter().any(|other| other.may_be_from_same_crash(&end));
         // Deadlines are added in order, so every future deadline is nearer to `end` than to the stored ones. A stored
         // lease can therefore only match where `end` does not if its duration, and so its tolerance, is longer.
         self.0.retain(|other| other.lease_ms > end.lease_ms && other.distance_ms(&end) <= other.lease_ms / 2);
@@ -91,18 +91,18 @@ impl LeaseEnds {
     }
 
     pub fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let ends = (0..reader.u8()?).map(|_| LeaseEnd::read(reader)).collect::<Result<_, _>>()?;
-        Ok(LeaseEnds(ends))
+        let ends = (0..reader.u8()?).map(|_| LeaseDeadline::read(reader)).collect::<Result<_, _>>()?;
+        Ok(RecentLeaseDeadlines(ends))
     }
 }
 
 /// Returns for each lease whether it was probably lost in the same crash as a lease of the same consumer with a later
 /// deadline. The leases must be sorted by deadline.
-pub(crate) fn are_close_to_later(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
-    let mut later: BTreeMap<&str, LeaseEnds> = BTreeMap::new();
+pub(crate) fn lost_together_with_later_lease(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
+    let mut later: BTreeMap<&str, RecentLeaseDeadlines> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());
     for (_, deadline, held) in leases.iter().rev() {
-        let end = LeaseEnd { deadline: *deadline, lease_ms: held.lease_ms() };
+        let end = LeaseDeadline { deadline: *deadline, lease_ms: held.lease_ms() };
         are_close.push(later.entry(held.consumer()).or_default().add(end));
     }
     are_close.reverse();
@@ -116,13 +116,13 @@ pub(crate) fn stored_lease_ms(level: FeatureLevel, lease_ms: u64) -> u64 {
 
 impl Queue {
     /// Records an expired lease and returns the kind of failure. A consumer's leases must be passed in deadline order.
-    pub fn record_loss(&self, state: &mut State<'_>, lease: &LostLease) -> Result<FailureKind, TableError> {
+    pub fn record_expired_lease(&self, state: &mut State<'_>, lease: &LostLease) -> Result<FailureKind, TableError> {
         if state.level < FeatureLevel(2) {
             return Ok(FailureKind::LeaseEnded);
         }
         let consumer = lease.held.consumer();
         let mut record = self.consumer(state, consumer)?.unwrap_or_default();
-        let end = LeaseEnd { deadline: lease.deadline, lease_ms: lease.held.lease_ms() };
+        let end = LeaseDeadline { deadline: lease.deadline, lease_ms: lease.held.lease_ms() };
         let is_close_to_earlier = record.losses.add(end);
         let is_shared = is_close_to_earlier || lease.is_close_to_later;
         let kind = match lease.held.loss_mark() {
@@ -149,11 +149,11 @@ mod tests {
             leases in prop::collection::vec((0..40u64, prop::sample::select(vec![0u64, 5, 30, 60, 200, 900])), 1..40),
             is_ascending in any::<bool>(),
         ) {
-            let (mut ends, mut all, mut time) = (LeaseEnds::default(), Vec::<LeaseEnd>::new(), 10_000u64);
+            let (mut ends, mut all, mut time) = (RecentLeaseDeadlines::default(), Vec::<LeaseDeadline>::new(), 10_000u64);
             for (step, lease_ms) in leases {
                 time = if is_ascending { time + step } else { time - step };
-                let end = LeaseEnd { deadline: Timestamp(time), lease_ms };
-                prop_assert_eq!(ends.add(end), all.iter().any(|other| other.is_close_to(&end)));
+                let end = LeaseDeadline { deadline: Timestamp(time), lease_ms };
+                prop_assert_eq!(ends.add(end), all.iter().any(|other| other.may_be_from_same_crash(&end)));
                 all.push(end);
             }
         }
@@ -161,11 +161,11 @@ mod tests {
 
     #[test]
     fn list_of_lease_deadlines_stays_within_its_limit() {
-        let mut ends = LeaseEnds::default();
+        let mut ends = RecentLeaseDeadlines::default();
         for shorter in 0..100 {
-            ends.add(LeaseEnd { deadline: Timestamp(shorter), lease_ms: 1_000 - shorter });
+            ends.add(LeaseDeadline { deadline: Timestamp(shorter), lease_ms: 1_000 - shorter });
         }
         assert_eq!(ends.0.len(), MAX_LEASE_ENDS);
-        assert_eq!(ends.0.last(), Some(&LeaseEnd { deadline: Timestamp(99), lease_ms: 901 }));
+        assert_eq!(ends.0.last(), Some(&LeaseDeadline { deadline: Timestamp(99), lease_ms: 901 }));
     }
 }

@@ -52,7 +52,7 @@ impl Apply for MoveItems {
             (None, None) => Ok(Outcome::ItemsMoved { moved, left, revision: state.revision(room)? }),
             (Some(revision), None) => {
                 source.header.totals.removed += moved;
-                source.store_at(state, revision)?;
+                source.store_at_revision(state, revision)?;
                 Ok(Outcome::ItemsMoved { moved, left, revision })
             }
         }
@@ -82,11 +82,11 @@ impl MoveResult {
             Some(revision) => revision,
             None => state.next_revision(source.room)?,
         };
-        source.unpack_undelivered(state, number)?;
+        source.move_undelivered_item_to_own_record(state, number)?;
         source.leave(state, number, &item)?;
         source.remove(state, number, &item)?;
         target.append_moved_item(state, item, revision)?;
-        target.store_at(state, revision)?;
+        target.store_at_revision(state, revision)?;
         *self = MoveResult { moved: self.moved + 1, revision: Some(revision), refusal: None };
         Ok(())
     }
@@ -102,13 +102,13 @@ fn move_to_queue(
     let (mut result, mut bytes, mut reader) = (MoveResult::default(), 0, ItemReader::default());
     let mut drops = Budget::new(MAX_DROPS);
     for ready_item in source.ready_items(state, most, MAX_MOVED_BYTES)? {
-        let item = reader.item_at(state, source, &ready_item)?;
+        let item = reader.read_ready_item(state, source, &ready_item)?;
         bytes += item.item.len();
         if bytes > MAX_MOVED_BYTES && result.moved > 0 {
             break;
         }
         let mut target = open_target(state, source.room, to)?;
-        if !target.make_room(state, 1, item.item.len() as u64, &mut drops)? {
+        if !target.drop_items_to_make_space(state, 1, item.item.len() as u64, &mut drops)? {
             return Err(Refusal::QueueFull.into());
         }
         result.move_item(state, source, ready_item.number, item, target)?;
@@ -124,13 +124,13 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
         if result.moved >= most as u64 || looks.left() == 0 {
             break;
         }
-        let item = reader.item_at(state, source, &ready_item)?;
+        let item = reader.read_ready_item(state, source, &ready_item)?;
         looks.spend_item(item.item.len());
         let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
         let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
         let size = item.item.len();
         let target = match open_target(state, source.room, &origin) {
-            Ok(target) if target.has_room(1, size as u64) => Ok(target),
+            Ok(target) if target.has_space_for(1, size as u64) => Ok(target),
             Ok(_) => Err(Refusal::QueueFull),
             Err(ApplyError::Refused(refusal)) => Err(refusal),
             Err(ApplyError::Table(error)) => return Err(error),

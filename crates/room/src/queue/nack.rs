@@ -55,7 +55,7 @@ impl Apply for NackDeliveries {
             let failed = FailedDelivery { kind, reason: self.reason.clone(), delay_ms: self.delay_ms };
             queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;
         }
-        queue.store_at(state, revision)?;
+        queue.store_at_revision(state, revision)?;
         Ok(Outcome::Settled { results, revision })
     }
 }

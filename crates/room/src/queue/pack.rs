@@ -66,7 +66,7 @@ impl IndexSet {
         IndexSet(self.0 & others.0)
     }
 
-    pub fn holds_all(self, others: IndexSet) -> bool {
+    pub fn is_superset_of(self, others: IndexSet) -> bool {
         others.without(self).is_empty()
     }
 
@@ -191,7 +191,7 @@ impl Pack {
     /// Removes items from a lease, and drops the lease if no item is left.
     pub fn release(&mut self, lease: usize, places: IndexSet) {
         let of_lease = &mut self.leases[lease].places;
-        debug_assert!(of_lease.holds_all(places));
+        debug_assert!(of_lease.is_superset_of(places));
         *of_lease = of_lease.without(places);
         if of_lease.is_empty() {
             self.leases.remove(lease);
@@ -258,7 +258,7 @@ impl Record for Pack {
             let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
             leases.push(PackLease { places, deadline, lease_ms, consumer, receiver, loss_mark });
         }
-        if !IndexSet::first(items as u32).holds_all(seen) {
+        if !IndexSet::first(items as u32).is_superset_of(seen) {
             return Err(reader.damaged("a place behind the last"));
         }
         Ok(Pack { sizes: sizes.into(), fresh, leases })
@@ -295,10 +295,10 @@ impl Record for Bodies {
 
     /// Writes the same format as [`OpenPack`].
     fn write(&self, writer: &mut Writer) {
-        write_head(&self.sender, self.send_time, writer);
+        write_sender_and_send_time(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
         for (revision, item) in &self.items {
-            write_body(before, *revision, item, writer);
+            write_item_revision_and_body(before, *revision, item, writer);
             before = *revision;
         }
     }
@@ -315,12 +315,12 @@ impl Record for Bodies {
     }
 }
 
-fn write_head(sender: &ParticipantName, send_time: Timestamp, writer: &mut Writer) {
+fn write_sender_and_send_time(sender: &ParticipantName, send_time: Timestamp, writer: &mut Writer) {
     writer.bytes(sender.as_bytes());
     writer.time(send_time);
 }
 
-fn write_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Writer) {
+fn write_item_revision_and_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Writer) {
     writer.varint(revision.0 - before.0);
     writer.bytes(item);
 }
@@ -343,7 +343,7 @@ impl OpenPack {
         // memory.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
-        write_head(sender, send_time, &mut bodies);
+        write_sender_and_send_time(sender, send_time, &mut bodies);
         OpenPack { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
     }
 
@@ -357,7 +357,7 @@ impl OpenPack {
     }
 
     pub fn add(&mut self, revision: Revision, item: &[u8]) {
-        write_body(self.revision, revision, item, &mut self.bodies);
+        write_item_revision_and_body(self.revision, revision, item, &mut self.bodies);
         self.revision = revision;
         self.sizes.push(item.len() as u32);
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, RoomUid};
 
 use super::pack::{Bodies, IndexSet, MAX_PACK_ITEMS, OpenPack, Pack, PackLease};
-use super::place::{InPack, ReadyItem};
+use super::place::{PositionInPack, ReadyItem};
 use super::{DeliveryHistory, InFlight, Item, Queue, QueueHeader};
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
@@ -39,7 +39,7 @@ impl Queue {
     pub fn pack(&mut self, state: &mut State<'_>, sender: &ParticipantName, revision: Revision, item: &[u8]) {
         let (number, clock) = (self.header.last_item, state.clock());
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
-            self.close_pack(state);
+            self.write_pending_pack(state);
         }
         let open = self.open.get_or_insert_with(|| OpenPack::new(number, sender, clock));
         open.add(revision, item);
@@ -50,7 +50,7 @@ impl Queue {
         self.wake();
     }
 
-    pub fn close_pack(&mut self, state: &mut State<'_>) {
+    pub fn write_pending_pack(&mut self, state: &mut State<'_>) {
         let Some(open) = self.open.take() else { return };
         let first = open.first;
         let (pack, bodies) = open.close();
@@ -74,7 +74,7 @@ impl Queue {
         for found in packs_from(&state.overlay, &state.keys, (self.room, self.number), self.header.fresh.from) {
             let (first, pack) = found?;
             for place in pack.fresh.iter() {
-                let in_pack = InPack { first, place, bytes: pack.sizes[place as usize] };
+                let in_pack = PositionInPack { first, place, bytes: pack.sizes[place as usize] };
                 bytes += in_pack.bytes as usize;
                 let number = first + u64::from(place);
                 candidates.push(ReadyItem {
@@ -91,16 +91,16 @@ impl Queue {
         Err(damaged("fresh items", "there are fewer than the queue's header says"))
     }
 
-    /// Leases or deletes never-delivered items, as [`Self::take_undelivered`] does. Groups the items by the record
+    /// Leases or deletes never-delivered items, as [`Self::lease_or_delete_items_of_pack`] does. Groups the items by the record
     /// (pack) that holds them, so that each pack is written only once.
-    pub fn take_packed(
+    pub fn lease_or_delete_packed_items(
         &mut self,
         state: &mut State<'_>,
-        items: impl Iterator<Item = InPack>,
+        items: impl Iterator<Item = PositionInPack>,
         lease: Option<&PackLease>,
     ) -> Result<(), TableError> {
         let mut packs: Vec<(u64, IndexSet)> = Vec::new();
-        for InPack { first, place, .. } in items {
+        for PositionInPack { first, place, .. } in items {
             match packs.last_mut().filter(|(last, _)| *last == first) {
                 Some((_, places)) => *places = places.with(IndexSet::one(place)),
                 None => packs.push((first, IndexSet::one(place))),
@@ -109,22 +109,22 @@ impl Queue {
         for (first, places) in packs {
             // Items are taken in order, so no earlier pack still has an undelivered item and the lower bound can move
             // forward.
-            self.header.fresh.from = self.take_undelivered(state, first, places, lease)?;
+            self.header.fresh.from = self.lease_or_delete_items_of_pack(state, first, places, lease)?;
         }
         Ok(())
     }
 
     /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the item
     /// number from which to search for further packs with never-delivered items.
-    pub fn take_undelivered(
+    pub fn lease_or_delete_items_of_pack(
         &mut self,
         state: &mut State<'_>,
         first: u64,
         places: IndexSet,
         lease: Option<&PackLease>,
     ) -> Result<u64, TableError> {
-        let mut pack = self.pack_at(state, first)?;
-        if !pack.fresh.holds_all(places) {
+        let mut pack = self.load_pack_starting_at(state, first)?;
+        if !pack.fresh.is_superset_of(places) {
             return Err(damaged(Pack::NAME, "an item that was delivered waits for its first delivery"));
         }
         pack.fresh = pack.fresh.without(places);
@@ -139,8 +139,13 @@ impl Queue {
     }
 
     /// Removes acknowledged items from their pack.
-    pub fn settle_packed(&mut self, state: &mut State<'_>, first: u64, places: IndexSet) -> Result<(), TableError> {
-        let mut pack = self.pack_at(state, first)?;
+    pub fn remove_acked_items_from_pack(
+        &mut self,
+        state: &mut State<'_>,
+        first: u64,
+        places: IndexSet,
+    ) -> Result<(), TableError> {
+        let mut pack = self.load_pack_starting_at(state, first)?;
         self.header.remove_bytes(pack.bytes_of(places))?;
         let mut left = places;
         while let Some(place) = left.iter().next() {
@@ -155,13 +160,13 @@ impl Queue {
 
     /// Changes the lease of one item in a pack. Reloads the pack first, because the leases of its other items may have
     /// changed since `packed` was looked up.
-    pub fn change_packed(
+    pub fn change_lease_of_packed_item(
         &mut self,
         state: &mut State<'_>,
         packed: &Packed,
         change: impl FnOnce(PackLease) -> PackLease,
     ) -> Result<(), TableError> {
-        let (mut pack, places) = (self.pack_at(state, packed.first)?, IndexSet::one(packed.place));
+        let (mut pack, places) = (self.load_pack_starting_at(state, packed.first)?, IndexSet::one(packed.place));
         let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let changed = change(PackLease { places, ..pack.leases[lease].clone() });
         pack.release(lease, places);
@@ -172,24 +177,32 @@ impl Queue {
 
     /// Moves an item whose delivery failed out of its pack into its own record, and returns the item's lease. The
     /// caller must give the item a new state.
-    pub fn unpack_leased(&mut self, state: &mut State<'_>, packed: &Packed) -> Result<InFlight, TableError> {
-        let mut pack = self.pack_at(state, packed.first)?;
+    pub fn move_leased_item_to_own_record(
+        &mut self,
+        state: &mut State<'_>,
+        packed: &Packed,
+    ) -> Result<InFlight, TableError> {
+        let mut pack = self.load_pack_starting_at(state, packed.first)?;
         let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let in_flight = pack.leases[lease].in_flight(pack.sizes[packed.place as usize]);
         pack.release(lease, IndexSet::one(packed.place));
-        self.store_by_itself(state, packed)?;
+        self.write_item_to_own_record(state, packed)?;
         self.store_pack(state, packed.first, pack);
         Ok(in_flight)
     }
 
     /// Moves a never-delivered item out of its pack into its own record as a ready item, so that rare operations need
     /// no code for packs. Does nothing for other items.
-    pub fn unpack_undelivered(&mut self, state: &mut State<'_>, number: u64) -> Result<(), TableError> {
+    pub fn move_undelivered_item_to_own_record(
+        &mut self,
+        state: &mut State<'_>,
+        number: u64,
+    ) -> Result<(), TableError> {
         let Some(packed) = state.packed(self.room, self.number, number)?.filter(Packed::is_undelivered) else {
             return Ok(());
         };
-        self.store_by_itself(state, &packed)?;
-        self.take_undelivered(state, packed.first, IndexSet::one(packed.place), None)?;
+        self.write_item_to_own_record(state, &packed)?;
+        self.lease_or_delete_items_of_pack(state, packed.first, IndexSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
         // The item was already receivable, so do not wake consumers.
         let wakes = self.wakes;
@@ -198,7 +211,7 @@ impl Queue {
         Ok(())
     }
 
-    fn store_by_itself(&self, state: &mut State<'_>, packed: &Packed) -> Result<(), TableError> {
+    fn write_item_to_own_record(&self, state: &mut State<'_>, packed: &Packed) -> Result<(), TableError> {
         let item = body_of(&self.bodies(state, packed.first)?, packed.place)?;
         let number = packed.first + u64::from(packed.place);
         state.overlay.put(state.keys.item(self.room, self.number, number), item.encode());
@@ -210,7 +223,7 @@ impl Queue {
         bodies.ok_or_else(|| damaged(Bodies::NAME, "missing for a pack"))
     }
 
-    fn pack_at(&self, state: &mut State<'_>, first: u64) -> Result<Pack, TableError> {
+    fn load_pack_starting_at(&self, state: &mut State<'_>, first: u64) -> Result<Pack, TableError> {
         let packed = state.packed(self.room, self.number, first)?.filter(|packed| packed.first == first);
         packed.map(|packed| Arc::unwrap_or_clone(packed.pack)).ok_or_else(|| damaged(Pack::NAME, "missing"))
     }
@@ -231,9 +244,14 @@ pub(crate) struct ItemReader {
 }
 
 impl ItemReader {
-    pub fn item_at(&mut self, state: &State<'_>, queue: &Queue, ready_item: &ReadyItem) -> Result<Item, TableError> {
+    pub fn read_ready_item(
+        &mut self,
+        state: &State<'_>,
+        queue: &Queue,
+        ready_item: &ReadyItem,
+    ) -> Result<Item, TableError> {
         match ready_item.pack {
-            Some(InPack { first, place, .. }) => self.packed(state, queue, first, place),
+            Some(PositionInPack { first, place, .. }) => self.packed(state, queue, first, place),
             None => queue.item(state, ready_item.number),
         }
     }
@@ -258,7 +276,7 @@ pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     (room, queue): (RoomUid, QueueNumber),
     first: u64,
 ) -> impl Iterator<Item = Result<(u64, Pack), TableError>> + use<'r, R> {
-    let range = Keys::items_from(keys.pack(room, queue, first));
+    let range = Keys::range_to_end_of_index(keys.pack(room, queue, first));
     reads.scan(&range.start, &range.end).map(|pair: Result<(Bytes, Bytes), TableError>| {
         let (key, value) = pair?;
         Ok((Keys::parse_item(&key)?, Pack::decode(value)?))
@@ -280,6 +298,6 @@ pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
 }
 
 /// Returns the lowest possible first item number of a pack that contains `item`.
-pub(crate) fn first_pack_of(item: u64) -> u64 {
+pub(crate) fn lowest_possible_pack_start(item: u64) -> u64 {
     item.saturating_sub(MAX_PACK_ITEMS - 1)
 }

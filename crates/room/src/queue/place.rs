@@ -25,12 +25,12 @@ pub(crate) struct ReadyItem {
     pub history: DeliveryHistory,
     /// Position of the item in the record that it shares with other items (its pack), or `None` if it has its own
     /// record. Only never-delivered items share a record.
-    pub pack: Option<InPack>,
+    pub pack: Option<PositionInPack>,
 }
 
 /// Position and size of an item in a pack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct InPack {
+pub(crate) struct PositionInPack {
     /// Number of the pack's first item, which identifies the pack.
     pub first: u64,
     pub place: u32,
@@ -150,12 +150,17 @@ impl Queue {
             state.overlay.delete(state.keys.expiry(self.room, self.number, expires, number));
         }
         match &item.group {
-            Some(group) => self.advance_group(state, number, group),
+            Some(group) => self.make_next_group_item_ready(state, number, group),
             None => Ok(()),
         }
     }
 
-    fn advance_group(&mut self, state: &mut State<'_>, number: u64, group: &[u8]) -> Result<(), TableError> {
+    fn make_next_group_item_ready(
+        &mut self,
+        state: &mut State<'_>,
+        number: u64,
+        group: &[u8],
+    ) -> Result<(), TableError> {
         let key = state.keys.item_group(self.room, self.number, group);
         let present: ItemGroup = load(&state.overlay, &key)?.ok_or_else(|| damaged(ItemGroup::NAME, "missing"))?;
         if present.head != number {
@@ -163,7 +168,7 @@ impl Queue {
         }
         // Scan from just after the group's current first item. All earlier items of the group are deleted, so this
         // skips their tombstones.
-        let waiting = Keys::items_from(state.keys.grouped(self.room, self.number, group, number + 1));
+        let waiting = Keys::range_to_end_of_index(state.keys.grouped(self.room, self.number, group, number + 1));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
         let Some((waiting, _)) = next else {
             state.overlay.delete(key);
@@ -190,9 +195,9 @@ impl Queue {
     /// `bytes`.
     pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<ReadyItem>, TableError> {
         let mut ready = Vec::new();
-        for (priority, level) in self.header.used_levels() {
+        for (priority, level) in self.header.priorities_with_ready_items() {
             let wanted = (most - ready.len()).min(usize::try_from(level.count).unwrap_or(usize::MAX));
-            let range = Keys::items_from(state.keys.ready(self.room, self.number, priority, level.from));
+            let range = Keys::range_to_end_of_index(state.keys.ready(self.room, self.number, priority, level.from));
             let before = ready.len();
             for pair in state.overlay.scan(&range.start, &range.end).take(wanted) {
                 let (key, value) = pair?;
@@ -214,7 +219,7 @@ impl Queue {
 
     /// Removes an item that has its own record from the ready index. All earlier items of the same priority must
     /// already be removed.
-    pub fn take_ready(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
+    pub fn remove_from_ready_index(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
         state.overlay.delete(state.keys.ready(self.room, self.number, ready_item.priority, ready_item.number));
         self.header.remove_ready(ready_item.priority)?;
         self.header.level(ready_item.priority)?.from = ready_item.number + 1;
@@ -240,18 +245,22 @@ impl Queue {
                 None => {
                     let item = self.item(state, ready_item.number)?;
                     budget.spend_item(item.item.len());
-                    self.take_ready(state, ready_item)?;
+                    self.remove_from_ready_index(state, ready_item)?;
                     self.remove(state, ready_item.number, &item)?;
                 }
             }
             discarded += 1;
         }
-        self.take_packed(state, candidates[..discarded].iter().filter_map(|ready_item| ready_item.pack), None)?;
+        self.lease_or_delete_packed_items(
+            state,
+            candidates[..discarded].iter().filter_map(|ready_item| ready_item.pack),
+            None,
+        )?;
         Ok(discarded)
     }
 
     /// Advances the lower bound for in-flight items after an item's lease has ended.
-    pub fn advance_leased_from(&mut self, number: u64) {
+    pub fn advance_lowest_leased_item(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;
         }
@@ -264,10 +273,10 @@ impl Queue {
                 state.set_in_flight(self.room, self.number, number, None);
                 Arc::unwrap_or_clone(in_flight)
             }
-            Held::Packed(packed) => self.unpack_leased(state, &packed)?,
+            Held::Packed(packed) => self.move_leased_item_to_own_record(state, &packed)?,
         };
-        self.advance_leased_from(number);
-        self.consumer_left(state, &in_flight.consumer, &[number])?;
+        self.advance_lowest_leased_item(number);
+        self.remove_consumer_leases(state, &in_flight.consumer, &[number])?;
         Ok(in_flight)
     }
 }
@@ -276,10 +285,10 @@ impl Queue {
     /// Returns the oldest ready item of the lowest priority in use.
     pub fn oldest_of_lowest_priority(&self, state: &State<'_>) -> Result<Option<ReadyItem>, TableError> {
         let mut oldest = self.undelivered_items(state, 1, usize::MAX)?.pop();
-        if let Some((priority, level)) = self.header.used_levels().next_back()
+        if let Some((priority, level)) = self.header.priorities_with_ready_items().next_back()
             && (priority == 0 || oldest.is_none())
         {
-            let range = Keys::items_from(state.keys.ready(self.room, self.number, priority, level.from));
+            let range = Keys::range_to_end_of_index(state.keys.ready(self.room, self.number, priority, level.from));
             let Some(pair) = state.overlay.scan(&range.start, &range.end).next() else {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             };

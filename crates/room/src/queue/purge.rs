@@ -58,7 +58,7 @@ impl Apply for PurgeItems {
             _ => {
                 // At feature level 1, a purge keeps the message ids.
                 if state.level >= FeatureLevel(2) {
-                    queue.forget_sent(state, &by_time)?;
+                    queue.delete_message_ids_of_items(state, &by_time)?;
                 }
                 queue.header.totals.removed += purged;
                 queue.store(state)?
@@ -79,7 +79,7 @@ fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<V
         if bytes >= MAX_TOUCHED_BYTES {
             break;
         }
-        let item = reader.item_at(state, queue, ready_item)?;
+        let item = reader.read_ready_item(state, queue, ready_item)?;
         // Count bytes as `discard` does. It skips items that share a record (a pack), because their total size was
         // already limited when they were selected.
         bytes += if ready_item.pack.is_none() { item.item.len() } else { 0 };

@@ -43,20 +43,20 @@ impl Apply for RecordStreamEvent {
             return Ok(Outcome::Advanced { more: false });
         }
         let outcome = match self.event {
-            StreamEvent::Started => end_marked_leases(state, queue, held),
-            StreamEvent::Resumed => mark_leases(state, queue, held, |_| LossMark::Unmarked),
+            StreamEvent::Started => fail_leases_of_disconnected_client(state, queue, held),
+            StreamEvent::Resumed => set_disconnect_state_of_leases(state, queue, held, |_| LossMark::Unmarked),
             StreamEvent::Disconnected => {
                 let suspect = queue.consumer(state, &self.consumer)?.and_then(|record| record.suspect);
                 let cause = if let [(item, _)] = &held[..] { Some(*item) } else { suspect };
                 let mark = |item| if Some(item) == cause { LossMark::Lost } else { LossMark::SharedLoss };
-                mark_leases(state, queue, held, mark)
+                set_disconnect_state_of_leases(state, queue, held, mark)
             }
         };
         Ok(outcome?)
     }
 }
 
-fn mark_leases(
+fn set_disconnect_state_of_leases(
     state: &mut State<'_>,
     mut queue: Queue,
     leases: Vec<(u64, Held)>,
@@ -70,7 +70,7 @@ fn mark_leases(
                 state.set_in_flight(queue.room, queue.number, item, Some(marked.into()));
             }
             Held::Packed(packed) => {
-                queue.change_packed(state, &packed, |lease| PackLease { loss_mark, ..lease })?;
+                queue.change_lease_of_packed_item(state, &packed, |lease| PackLease { loss_mark, ..lease })?;
             }
         }
     }
@@ -78,7 +78,11 @@ fn mark_leases(
     Ok(Outcome::Advanced { more: false })
 }
 
-fn end_marked_leases(state: &mut State<'_>, mut queue: Queue, leases: Vec<(u64, Held)>) -> Result<Outcome, TableError> {
+fn fail_leases_of_disconnected_client(
+    state: &mut State<'_>,
+    mut queue: Queue,
+    leases: Vec<(u64, Held)>,
+) -> Result<Outcome, TableError> {
     let marked = leases.into_iter().filter_map(|(item, held)| match held.loss_mark() {
         LossMark::Lost => Some((item, held, FailureKind::ConsumerLost)),
         LossMark::SharedLoss => Some((item, held, FailureKind::SharedLoss)),
@@ -100,6 +104,6 @@ fn end_marked_leases(state: &mut State<'_>, mut queue: Queue, leases: Vec<(u64, 
         state.endings.leases += 1;
     }
     let more = marked.peek().is_some();
-    queue.store_at(state, revision)?;
+    queue.store_at_revision(state, revision)?;
     Ok(Outcome::Advanced { more })
 }

@@ -39,8 +39,8 @@ impl Apply for SendItems {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        state.act_as(&self.sender);
-        let mut queue = Queue::find_for(state, self.room, &self.queue, self.create)?;
+        state.attribute_command_to(&self.sender);
+        let mut queue = Queue::find_queue_or_create_if(state, self.room, &self.queue, self.create)?;
         if queue.header.settings.state == QueueState::Closed {
             return Err(Refusal::QueueClosed.into());
         }
@@ -59,7 +59,7 @@ impl Apply for SendItems {
             count += 1;
             bytes += item.len() as u64;
         }
-        if !queue.make_room(state, count, bytes, &mut Budget::new(MAX_DROPS))? {
+        if !queue.drop_items_to_make_space(state, count, bytes, &mut Budget::new(MAX_DROPS))? {
             return Err(Refusal::QueueFull.into());
         }
 
@@ -68,7 +68,7 @@ impl Apply for SendItems {
         for (index, item) in (0..).zip(items).filter(|(index, _)| is_new(index)) {
             queue.append(state, &sender, revision, item, options.remove(&index).unwrap_or_default())?;
         }
-        queue.store_at(state, revision)?;
+        queue.store_at_revision(state, revision)?;
         Ok(Outcome::Sent { first_item, revision, duplicates })
     }
 }
@@ -114,7 +114,7 @@ fn find_duplicates(
     }
     for (index, options) in options {
         let Some(message) = &options.message_id else { continue };
-        let before = queue.sent_before(state, message)?;
+        let before = queue.item_sent_with_message_id(state, message)?;
         if before.is_some() || !seen.insert(message) {
             if duplicates.is_empty() {
                 first = before.unwrap_or_default();
@@ -127,7 +127,7 @@ fn find_duplicates(
 
 impl Queue {
     /// True if `count` more items with `bytes` in total fit within the queue's limits.
-    pub fn has_room(&self, count: u64, bytes: u64) -> bool {
+    pub fn has_space_for(&self, count: u64, bytes: u64) -> bool {
         let settings = &self.header.settings;
         self.header.items().saturating_add(count) <= settings.max_items
             && (settings.max_bytes == 0 || self.header.bytes.saturating_add(bytes) <= settings.max_bytes)
@@ -144,12 +144,12 @@ impl Queue {
         if self.header.settings.retention_ms.is_some() {
             return self.append(state, sender, revision, item.clone(), ItemOptions::default());
         }
-        self.number_next(state.clock());
+        self.allocate_item_number(state.clock());
         self.pack(state, sender, revision, item);
         Ok(())
     }
 
-    fn number_next(&mut self, clock: Timestamp) -> u64 {
+    fn allocate_item_number(&mut self, clock: Timestamp) -> u64 {
         self.header.totals.sent += 1;
         self.header.meter.at(clock).sent += 1;
         self.header.last_item += 1;
@@ -166,7 +166,7 @@ impl Queue {
         options: ItemOptions,
     ) -> Result<(), TableError> {
         let clock = state.clock();
-        let number = self.number_next(clock);
+        let number = self.allocate_item_number(clock);
         let lives_ms = [options.ttl_ms, self.header.settings.retention_ms].into_iter().flatten().min();
         if let Some(message) = options.message_id {
             self.remember(state, &message, number)?;
@@ -205,7 +205,7 @@ impl Queue {
     /// would repeat the same drops for every send and never shrink. By accepting such sends, the queue can grow to
     /// twice its byte limit. Beyond that size, a send is refused if it cannot drop enough small items to make space for
     /// its large ones.
-    pub fn make_room(
+    pub fn drop_items_to_make_space(
         &mut self,
         state: &mut State<'_>,
         count: u64,
@@ -215,13 +215,13 @@ impl Queue {
         let settings = &self.header.settings;
         let fits_alone = count <= settings.max_items && (settings.max_bytes == 0 || bytes <= settings.max_bytes);
         if settings.overflow == Overflow::Reject || !fits_alone {
-            return Ok(self.has_room(count, bytes));
+            return Ok(self.has_space_for(count, bytes));
         }
         let most_bytes = match settings.max_bytes {
             0 => u64::MAX,
             bytes => bytes.saturating_mul(2).max(self.header.bytes),
         };
-        while !self.has_room(count, bytes) {
+        while !self.has_space_for(count, bytes) {
             if budget.left() == 0 {
                 return Ok(self.header.ready() > 0 && self.header.bytes + bytes <= most_bytes);
             }

@@ -68,7 +68,7 @@ impl Queue {
     /// delivery. Returns `None` if a ready item has a higher priority. Discards suspected items that have expired.
     pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
-            if self.header.used_levels().next().is_some_and(|(ready, _)| ready > priority) {
+            if self.header.priorities_with_ready_items().next().is_some_and(|(ready, _)| ready > priority) {
                 return Ok(None);
             }
             let item = self.item(state, number)?;

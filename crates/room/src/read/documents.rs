@@ -192,7 +192,7 @@ pub fn is_copy_of_former_document(
 /// False if no deleted or renamed document is recorded for the path, because the client then cannot have a copy of one.
 ///
 /// The room stores a limited number of document creations, renames and deletions. Older ones are ignored.
-pub fn followed_former_document(
+pub fn watched_document_was_replaced(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
@@ -235,7 +235,7 @@ fn former_documents<'a>(
     let Some(labels): Option<RoomLabels> = load(reads, &keys.room_labels(room))? else {
         return Ok(Box::new(std::iter::empty()));
     };
-    let names = Keys::names_of_room(room.slot, &labels.project, &labels.name);
+    let names = Keys::room_name_key_prefix(room.slot, &labels.project, &labels.name);
     let range = keys.former_documents(&names, path, 0);
     Ok(reads.scan(&range.start, &range.end))
 }

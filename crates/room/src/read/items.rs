@@ -17,7 +17,7 @@ use crate::queue::consumer::ConsumerRecord;
 use crate::queue::item::DelayedUntil;
 use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
-use crate::queue::packed::{first_pack_of, leased_packs, packs_from};
+use crate::queue::packed::{leased_packs, lowest_possible_pack_start, packs_from};
 use crate::queue::{DeliveryHistory, InFlight, Item, QueueHeader};
 use crate::room::RoomHeader;
 use crate::state::load;
@@ -165,7 +165,7 @@ fn packed_item(
     (room, queue): (RoomUid, QueueNumber),
     number: u64,
 ) -> Result<Option<ItemView>, TableError> {
-    let start = keys.pack(room, queue, first_pack_of(number));
+    let start = keys.pack(room, queue, lowest_possible_pack_start(number));
     let end = keys.pack(room, queue, number.saturating_add(1));
     let last = reads.scan(&start, &end).try_fold(None, |_, pair| pair.map(Some))?;
     let Some((key, value)) = last else { return Ok(None) };
@@ -203,7 +203,7 @@ fn standing<'r>(
     let from = match (after, place) {
         (Some(_), _) => behind.clone(),
         // Start at the first ready item, to skip the tombstones of delivered items.
-        (None, ItemStatus::Ready) => match header.used_levels().next() {
+        (None, ItemStatus::Ready) => match header.priorities_with_ready_items().next() {
             Some((priority, level)) => keys.ready(room, queue, priority, level.from),
             None => keys.ready(room, queue, 0, 0),
         },
@@ -239,11 +239,11 @@ fn packed<'r>(
     let packs: Box<dyn Iterator<Item = Result<(u64, Pack), TableError>> + 'r> = match place {
         ItemStatus::Ready if header.fresh.count == 0 => return Box::new(std::iter::empty()),
         ItemStatus::Ready => {
-            let first = header.fresh.from.max(first_pack_of(next));
+            let first = header.fresh.from.max(lowest_possible_pack_start(next));
             Box::new(packs_from(reads, &keys, (room, queue), first))
         }
         _ => {
-            let first = first_pack_of(next.max(header.leased_from));
+            let first = lowest_possible_pack_start(next.max(header.leased_from));
             Box::new(leased_packs(reads, &keys, (room, queue), header, first..u64::MAX))
         }
     };

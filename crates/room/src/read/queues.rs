@@ -107,8 +107,8 @@ pub fn queue_stats(
     let keys = Keys::new(group);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let mut oldest: Option<Timestamp> = None;
-    for (priority, level) in header.used_levels() {
-        let range = Keys::items_from(keys.ready(room, number, priority, level.from));
+    for (priority, level) in header.priorities_with_ready_items() {
+        let range = Keys::range_to_end_of_index(keys.ready(room, number, priority, level.from));
         if let Some(pair) = reads.scan(&range.start, &range.end).next() {
             let item: Option<Item> = load(reads, &keys.item(room, number, Keys::parse_item(&pair?.0)?))?;
             let sent = item.map(|item| item.send_time);
@@ -117,7 +117,7 @@ pub fn queue_stats(
     }
     let fresh = first_undelivered(reads, &keys, (room, number), &header)?;
     oldest = oldest.into_iter().chain(fresh.map(|item| item.send_time)).min();
-    let flow = header.meter.last_at(clock);
+    let flow = header.meter.last_complete_window(clock);
     let rate = |count: u64| count as f64 * 1_000.0 / METER_MS as f64;
     let dead_letter_queue = dead_letter_name(&header)?;
     let dead_letters = queue(reads, group, room, &dead_letter_queue)?;

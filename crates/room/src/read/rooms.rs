@@ -94,13 +94,13 @@ pub fn list_rooms(
     let keys = Keys::new(group);
     let mut from = match &after {
         Some((slot, name)) => keys.directory(*slot, project, name),
-        None => keys.directory_project(Slot(0), project),
+        None => keys.project_rooms_prefix(Slot(0), project),
     };
     let mut rooms = Vec::new();
     loop {
         // Key to seek to when the scan reaches a room of another project.
         let mut hop = None;
-        for pair in reads.scan(&from, &keys.directory_end()) {
+        for pair in reads.scan(&from, &keys.room_directory_end_key()) {
             if rooms.len() >= limit {
                 return Ok(rooms);
             }
@@ -108,7 +108,7 @@ pub fn list_rooms(
             let (slot, owner, name) = keys.parse_directory(&key)?;
             if owner != *project {
                 let next = if owner < *project { Some(slot) } else { slot.0.checked_add(1).map(Slot) };
-                hop = next.map(|slot| keys.directory_project(slot, project));
+                hop = next.map(|slot| keys.project_rooms_prefix(slot, project));
                 break;
             }
             if after.as_ref() != Some(&(slot, name)) {

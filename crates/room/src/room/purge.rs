@@ -37,11 +37,11 @@ pub(crate) fn purge(
     budget: &mut Budget,
 ) -> Result<(), TableError> {
     state.unschedule(deadline, &Due::Purge(room));
-    let Step { to_delete, documents, backlog, is_last } = next_step(state, room, budget.left().min(STEP_KEYS))?;
-    state.count_backlog(backlog, Backlog::NONE);
+    let Step { to_delete, documents, backlog, is_last } = next_purge_step(state, room, budget.left().min(STEP_KEYS))?;
+    state.update_shard_item_counts(backlog, Backlog::NONE);
     budget.spend(to_delete.len());
     for PurgedDocument { path, clients } in documents {
-        former::remember_clients(state, room, &path, clients)?;
+        former::record_clients_of_removed_document(state, room, &path, clients)?;
     }
     for (key, due) in to_delete {
         state.overlay.delete(key);
@@ -79,7 +79,7 @@ struct PurgedDocument {
 /// A key to remove, and the timers to cancel together with its record.
 type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
-fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
+fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
     // At feature level 1, replicas may still run version 0.1.0, and all must delete the same keys in each step. That
     // version does not remember deleted documents or limit their number per step.
@@ -106,14 +106,14 @@ fn next_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, Tabl
             clients_read += clients.len();
             step.documents.push(PurgedDocument { path: header.path, clients });
         }
-        let due = owned_due_entries(&state.keys, room, &key, value)?;
+        let due = timers_of_record(&state.keys, room, &key, value)?;
         step.to_delete.push((key.into(), due));
     }
     step.is_last = true;
     Ok(step)
 }
 
-fn owned_due_entries(
+fn timers_of_record(
     keys: &Keys,
     room: RoomUid,
     key: &[u8],

@@ -53,10 +53,10 @@ impl Apply for AttachSession {
         match state.session(self.room, self.session)? {
             Some(record) if record.owner != self.owner => Err(Refusal::SessionForeign.into()),
             Some(record) if self.presented < record.used => Err(Refusal::Superseded.into()),
-            Some(record) => Ok(self.take_over(state, record)),
+            Some(record) => Ok(self.take_over_session(state, record)),
             None if is_recent => {
                 let record = SessionRecord::begin(state, self.room, self.session, self.owner.clone(), self.presented);
-                Ok(self.take_over(state, record))
+                Ok(self.take_over_session(state, record))
             }
             None if self.unacknowledged => Err(Refusal::SessionExpired.into()),
             None => Ok(Outcome::SessionUnknown),
@@ -65,7 +65,7 @@ impl Apply for AttachSession {
 }
 
 impl AttachSession {
-    fn take_over(self, state: &mut State<'_>, mut record: SessionRecord) -> Outcome {
+    fn take_over_session(self, state: &mut State<'_>, mut record: SessionRecord) -> Outcome {
         let newest = record.attachment.max(self.presented);
         let attachment = AttachmentNumber(newest.0.saturating_add(1));
         record.attachment = attachment;

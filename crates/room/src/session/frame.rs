@@ -18,11 +18,11 @@ pub(crate) fn run(state: &mut State<'_>, frame: SessionFrame, operation: Operati
         Some(record) if record.owner != frame.owner => Ok(Outcome::Refused(Refusal::SessionForeign)),
         Some(record) if frame.attachment < record.attachment => Ok(Outcome::Refused(Refusal::Superseded)),
         Some(record) if frame.sequence <= record.last => repeat(state, frame, record),
-        Some(_) => first_time(state, frame, operation),
+        Some(_) => apply_new_frame(state, frame, operation),
         // Refuse an invalid first frame. Sequence numbers start at 1, and a frame cannot acknowledge its own reply or a
         // later one.
         None if frame.sequence <= frame.acknowledged => Ok(Outcome::Refused(Refusal::NotApplied)),
-        None => first_time(state, frame, operation),
+        None => apply_new_frame(state, frame, operation),
     }
 }
 
@@ -39,7 +39,7 @@ fn repeat(state: &mut State<'_>, frame: SessionFrame, mut record: SessionRecord)
     Ok(kept.unwrap_or(Outcome::Refused(Refusal::NotApplied)))
 }
 
-fn first_time(state: &mut State<'_>, frame: SessionFrame, operation: Operation) -> Result<Outcome, TableError> {
+fn apply_new_frame(state: &mut State<'_>, frame: SessionFrame, operation: Operation) -> Result<Outcome, TableError> {
     let outcome = operation.transact(state)?;
 
     let (room, session) = (frame.room, frame.session);

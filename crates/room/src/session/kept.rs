@@ -22,13 +22,13 @@ pub(crate) struct OutcomeRange {
 ///
 /// The outcomes are encoded into one buffer, because most entries have hundreds of outcomes of a few bytes each.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct OpenOutcomes {
+pub(crate) struct CurrentEntryOutcomes {
     encoded: Writer,
     /// Byte range in `encoded` of the outcome for each sequence number.
     outcomes: Vec<(Sequence, Range<usize>)>,
 }
 
-impl OpenOutcomes {
+impl CurrentEntryOutcomes {
     /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
@@ -55,7 +55,7 @@ impl OpenOutcomes {
     }
 }
 
-impl Record for OpenOutcomes {
+impl Record for CurrentEntryOutcomes {
     const NAME: &'static str = "kept outcomes";
 
     fn write(&self, writer: &mut Writer) {
@@ -63,7 +63,7 @@ impl Record for OpenOutcomes {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let (mut open, mut before) = (OpenOutcomes::default(), 0u64);
+        let (mut open, mut before) = (CurrentEntryOutcomes::default(), 0u64);
         while !reader.is_at_end() {
             let step = reader.varint()?;
             before = before.checked_add(step).ok_or_else(|| reader.damaged("sequence"))?;
@@ -92,9 +92,9 @@ pub(crate) fn find(
     let mut kept = state.open_outcomes(room, session).find(sequence);
     let range = record.kept.iter().find(|range| (range.first..=range.last).contains(&sequence));
     if let (None, Some(range)) = (&kept, range) {
-        let stored: Option<OpenOutcomes> =
+        let stored: Option<CurrentEntryOutcomes> =
             load(&state.overlay, &state.keys.stored_outcomes(room, session, range.first.0))?;
-        kept = stored.ok_or_else(|| damaged(OpenOutcomes::NAME, "missing"))?.find(sequence);
+        kept = stored.ok_or_else(|| damaged(CurrentEntryOutcomes::NAME, "missing"))?.find(sequence);
     }
     kept.map(stored_outcome::decode).transpose()
 }
@@ -110,18 +110,18 @@ mod tests {
     #[test]
     fn session_outcomes_encoding_is_stable() {
         let unknown = Outcome::Refused(Refusal::DeliveryUnknown { index: 4 });
-        let mut open = OpenOutcomes::default();
+        let mut open = CurrentEntryOutcomes::default();
         let sent = Outcome::Sent { first_item: 3, revision: Revision(8), duplicates: vec![] };
         open.push(Sequence(7), &sent).unwrap();
         open.push(Sequence(9), &unknown).unwrap();
         assert_eq!(&open.encode()[..], [1, 7, 3, 4, 3, 8, 2, 3, 6, 6, 4]);
-        assert_eq!(OpenOutcomes::decode(open.encode()), Ok(open));
+        assert_eq!(CurrentEntryOutcomes::decode(open.encode()), Ok(open));
     }
 
     proptest! {
         #[test]
         fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
-            let _ = OpenOutcomes::decode(bytes.into());
+            let _ = CurrentEntryOutcomes::decode(bytes.into());
         }
     }
 }

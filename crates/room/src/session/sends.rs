@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
 
-use super::{OpenOutcomes, SessionRecord};
+use super::{CurrentEntryOutcomes, SessionRecord};
 use crate::operation::{SendItems, SendRun};
 use crate::queue::{Queue, QueueState};
 use crate::room::RoomHeader;
@@ -23,11 +23,11 @@ pub(crate) struct Sends {
     record: SessionRecord,
     queue: Queue,
     /// All outcomes of the session in this log entry, including those of commands before these sends.
-    outcomes: OpenOutcomes,
+    outcomes: CurrentEntryOutcomes,
 }
 
 /// One or more sends of items without options, from a session to a queue in the session's own room.
-struct SimpleSend<'a> {
+struct SendWithoutOptions<'a> {
     frame: &'a SessionFrame,
     queue: &'a QueueName,
     sender: &'a ParticipantName,
@@ -35,8 +35,8 @@ struct SimpleSend<'a> {
     frames: usize,
 }
 
-impl SimpleSend<'_> {
-    fn of(command: &Command) -> Option<SimpleSend<'_>> {
+impl SendWithoutOptions<'_> {
+    fn of(command: &Command) -> Option<SendWithoutOptions<'_>> {
         let Command { origin: Origin::Session(frame), operation } = command else { return None };
         let (room, queue, sender, items) = match operation {
             Operation::SendItems(SendItems { room, queue, sender, items, options, .. }) if options.is_empty() => {
@@ -46,7 +46,7 @@ impl SimpleSend<'_> {
             _ => return None,
         };
         let frames = command.outcomes();
-        (*room == frame.room && !items.is_empty()).then_some(SimpleSend { frame, queue, sender, items, frames })
+        (*room == frame.room && !items.is_empty()).then_some(SendWithoutOptions { frame, queue, sender, items, frames })
     }
 }
 
@@ -59,9 +59,11 @@ impl Sends {
         command: &Command,
         next: Option<&Command>,
     ) -> Result<Option<Sends>, TableError> {
-        let Some(SimpleSend { frame, queue: name, frames, .. }) = SimpleSend::of(command) else { return Ok(None) };
+        let Some(SendWithoutOptions { frame, queue: name, frames, .. }) = SendWithoutOptions::of(command) else {
+            return Ok(None);
+        };
         let is_run = frames > 1;
-        if !is_run && next.and_then(SimpleSend::of).is_none_or(|next| next.frame.session != frame.session) {
+        if !is_run && next.and_then(SendWithoutOptions::of).is_none_or(|next| next.frame.session != frame.session) {
             return Ok(None);
         }
         let Some(room) = state.active_room(frame.room)? else { return Ok(None) };
@@ -72,7 +74,7 @@ impl Sends {
         if is_closed || record.owner != frame.owner || frame.attachment < record.attachment {
             return Ok(None);
         }
-        let mut sends = Sends { frame: frame.clone(), room, record, queue, outcomes: OpenOutcomes::default() };
+        let mut sends = Sends { frame: frame.clone(), room, record, queue, outcomes: CurrentEntryOutcomes::default() };
         if !sends.fits(command) || !(is_run || next.is_some_and(|next| sends.fits(next))) {
             return Ok(None);
         }
@@ -84,7 +86,9 @@ impl Sends {
     /// True if the command can be applied together with the preceding sends: it has the same session and queue, and
     /// cannot be refused.
     pub fn fits(&self, command: &Command) -> bool {
-        let Some(SimpleSend { frame, queue, sender, items, frames }) = SimpleSend::of(command) else { return false };
+        let Some(SendWithoutOptions { frame, queue, sender, items, frames }) = SendWithoutOptions::of(command) else {
+            return false;
+        };
         frame.session == self.frame.session
             && frame.room == self.frame.room
             && frame.attachment == self.frame.attachment
@@ -94,7 +98,7 @@ impl Sends {
             && *queue == self.queue.header.name
             // Watchers get one change event for all these sends, so all must have the same sender.
             && *sender == self.frame.owner
-            && self.queue.has_room(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
+            && self.queue.has_space_for(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
     }
 
     /// Applies a command that [`Self::fits`] accepted, and appends its outcomes.
@@ -104,7 +108,7 @@ impl Sends {
         command: Command,
         outcomes: &mut Vec<Outcome>,
     ) -> Result<(), TableError> {
-        let Some(SimpleSend { frame, sender, items, frames, .. }) = SimpleSend::of(&command) else {
+        let Some(SendWithoutOptions { frame, sender, items, frames, .. }) = SendWithoutOptions::of(&command) else {
             return Err(TableError("a run of sends took what is none".to_owned()));
         };
         let mut last = frame.sequence;
@@ -132,7 +136,7 @@ impl Sends {
         *state.open_outcomes(frame.room, frame.session) = outcomes;
         state.set_session(frame.room, frame.session, Some(record));
         state.set_actor(Actor { participant: Some(frame.owner), session: Some(frame.session) });
-        queue.store_at(state, revision)?;
+        queue.store_at_revision(state, revision)?;
         state.keep();
         Ok(())
     }

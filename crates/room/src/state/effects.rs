@@ -61,13 +61,13 @@ impl Effects {
     }
 
     /// Discards the effects of the current command.
-    pub fn drop_command(&mut self) {
+    pub fn discard_command_effects(&mut self) {
         self.of_command.clear();
         self.changed_by_command.clear();
     }
 
     /// Adds the current command's effects to the entry's effects. Each queue and consumer is woken at most once.
-    pub fn keep_command(&mut self, actor: &Actor) {
+    pub fn commit_command_effects(&mut self, actor: &Actor) {
         for effect in self.of_command.drain(..) {
             let is_new = match &effect {
                 Effect::QueueReady { room, queue } => self.queues_woken.insert((*room, queue.clone())),

@@ -11,7 +11,7 @@ use crate::document::changes::DocumentChanges;
 use crate::document::{DocumentClock, DocumentHeader};
 use crate::keys::{Keys, QueueNumber};
 use crate::message::MessageLog;
-use crate::queue::packed::{first_pack_of, packs_from};
+use crate::queue::packed::{lowest_possible_pack_start, packs_from};
 use crate::queue::{AckedBlock, Backlog, InFlight, Pack, Packed, QueueHeader, block_of};
 use crate::room::{RoomHeader, RoomState};
 use crate::session::SessionRecord;
@@ -69,12 +69,12 @@ impl State<'_> {
     pub fn set_queue(&mut self, room: RoomUid, queue: QueueNumber, header: Option<QueueHeader>) {
         // Looking only in the cache is enough: callers read a queue before changing it, which caches its old header.
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
-        self.count_backlog(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
+        self.update_shard_item_counts(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
         self.records.queues.set((room, queue), header);
     }
 
     /// Updates the shard's item totals after one queue's counts changed from `before` to `now`.
-    pub fn count_backlog(&mut self, before: Backlog, now: Backlog) {
+    pub fn update_shard_item_counts(&mut self, before: Backlog, now: Backlog) {
         self.shard.backlog = self.shard.backlog.after(before, now);
     }
 
@@ -92,7 +92,7 @@ impl State<'_> {
     }
 
     /// Like [`Self::in_flight`], but checks only the cache and never reads storage.
-    pub fn decoded_in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Option<Arc<InFlight>> {
+    pub fn cached_in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Option<Arc<InFlight>> {
         self.records.in_flight.peek(&(room, queue, item)).cloned()
     }
 
@@ -112,7 +112,7 @@ impl State<'_> {
         let found = |first: u64, pack: &Arc<Pack>| {
             pack.place(first, item).map(|place| Packed { first, place, pack: pack.clone() })
         };
-        if let Some(((of_room, of_queue, first), pack)) = records.packs.at_or_before(&(room, queue, item))
+        if let Some(((of_room, of_queue, first), pack)) = records.packs.cached_at_or_before_key(&(room, queue, item))
             && (*of_room, *of_queue) == (room, queue)
             && let Some(packed) = found(*first, pack)
         {
@@ -121,7 +121,7 @@ impl State<'_> {
         let mut last = None;
         // First look for a pack that begins exactly at `item`, because most uncached packs hold a single item. The
         // second scan starts 127 items earlier, and would then read up to 127 other single-item packs.
-        for from in [item, first_pack_of(item)] {
+        for from in [item, lowest_possible_pack_start(item)] {
             for pack in packs_from(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
                 if first > item {

@@ -40,8 +40,8 @@ pub struct Warm {
 impl Warm {
     /// Builds the cache from a finished batch, which has no dirty records.
     pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
-        records.in_flight.forget_missing();
-        records.packs.forget_missing();
+        records.in_flight.evict_missing_records();
+        records.packs.evict_missing_records();
         if records.in_flight.len() > MAX_IN_FLIGHT {
             records.in_flight.clear();
         }

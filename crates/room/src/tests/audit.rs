@@ -21,7 +21,7 @@ use crate::memory::MemoryTables;
 use crate::message::{MessageLog, MessageRecord};
 use crate::queue::{Backlog, QueueStatus};
 use crate::room::{RoomHeader, RoomState};
-use crate::session::{OpenOutcomes, OutcomeRange, SessionRecord};
+use crate::session::{CurrentEntryOutcomes, OutcomeRange, SessionRecord};
 use crate::state::ShardHeader;
 
 use queues::QueueTables;
@@ -100,7 +100,7 @@ pub(super) fn audit(tables: &MemoryTables) {
         log.due.into_iter().for_each(|at| own(at, Due::Trim(*room)));
     }
     for entry in &owned {
-        let (_, due) = keys.parse_due(&entry.1).unwrap();
+        let (_, due) = keys.parse_timer_key(&entry.1).unwrap();
         if let Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _) = due {
             // While a room is being deleted, a timer may be removed before the record that refers to it, but never
             // after.
@@ -112,7 +112,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     let mut requests = 0;
     for (deadline, key) in &seen.due {
         assert!(*deadline >= header.due_from, "a due entry before the head hint");
-        let (_, due) = keys.parse_due(key).unwrap();
+        let (_, due) = keys.parse_timer_key(key).unwrap();
         match due {
             Due::Request(_) => requests += 1,
             Due::Purge(room) => assert!(seen.rooms.contains(&room)),
@@ -220,9 +220,9 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
                 let (slot, _, _) = keys.parse_directory(&key).unwrap();
                 seen.rooms.insert(RoomUid { slot, number: RoomNumber::decode(value).unwrap() });
             }
-            2 => look_at_room(&mut seen, keys, &key, value),
+            2 => collect_room_record(&mut seen, keys, &key, value),
             3 => {
-                seen.due.insert((keys.parse_due(&key).unwrap().0, key));
+                seen.due.insert((keys.parse_timer_key(&key).unwrap().0, key));
             }
             4 | 6 => {}
             5 => seen.requests += 1,
@@ -230,14 +230,14 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
                 FormerDocument::decode(value).unwrap();
                 seen.former.insert(key);
             }
-            8 => look_at_departure(&mut seen, &key[3..], value),
+            8 => collect_removed_document_record(&mut seen, &key[3..], value),
             class => panic!("unknown class {class}"),
         }
     }
     seen
 }
 
-fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
+fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
     let room = RoomUid {
         slot: Slot(u16::from_be_bytes(key[3..5].try_into().unwrap())),
         number: RoomNumber(u64::from_be_bytes(key[5..13].try_into().unwrap())),
@@ -250,7 +250,7 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
             seen.active.insert(room, header);
         }
     } else if (0x20..0x30).contains(&tag) {
-        look_at_document(seen, keys, room, key, value);
+        collect_document_record(seen, keys, room, key, value);
     } else if tag == Tag::MessageLog as u8 {
         seen.logs.insert(room, MessageLog::decode(value).unwrap());
     } else if tag == Tag::Message as u8 {
@@ -264,7 +264,7 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
         seen.sessions.insert((room, id), SessionRecord::decode(value).unwrap());
     } else if tag == Tag::StoredOutcomes as u8 {
         let id = SessionId(rest[..16].try_into().unwrap());
-        let outcomes = OpenOutcomes::decode(value).unwrap();
+        let outcomes = CurrentEntryOutcomes::decode(value).unwrap();
         assert_eq!(rest[16..], outcomes.first().0.to_be_bytes());
         seen.kept.entry((room, id)).or_default().push(outcomes.range());
     } else if (0x30..0x40).contains(&tag) {
@@ -276,7 +276,7 @@ fn look_at_room(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::Bytes) {
 
 /// Collects one record about deleted or renamed documents (key class 8). The key holds a project and room name. A
 /// number follows, except in the key of the room's summary record.
-fn look_at_departure(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
+fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
     // A room's summary record sorts before its numbered records, and no encoded room name is a prefix of another. So a
     // key that starts with the last summary's key is a numbered record of that room.
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
@@ -290,7 +290,7 @@ fn look_at_departure(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
     }
 }
 
-fn look_at_document(seen: &mut Seen, keys: &Keys, room: RoomUid, key: &[u8], value: bytes::Bytes) {
+fn collect_document_record(seen: &mut Seen, keys: &Keys, room: RoomUid, key: &[u8], value: bytes::Bytes) {
     let (tag, rest) = keys.parse_room_data(key).unwrap();
     let number = || DocumentNumber(u32::from_be_bytes(rest[..4].try_into().unwrap()));
     if tag == Tag::DocumentHeader as u8 {

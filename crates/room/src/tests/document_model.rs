@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{swap_base, sweep};
+use crate::local::{store_compacted_document, sweep};
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
@@ -77,7 +77,7 @@ struct Document {
 }
 
 impl Document {
-    fn holds_below(&self, client: u64, clock: u64) -> bool {
+    fn has_all_clocks_below(&self, client: u64, clock: u64) -> bool {
         (0..clock).all(|clock| self.held.contains(&(client, clock)))
     }
 
@@ -91,12 +91,13 @@ impl Document {
         for added in &clocks.added {
             let held =
                 (added.from..added.to).filter(|clock| self.held.contains(&(added.client.0, *clock))).count() as u64;
-            if !self.holds_below(added.client.0, added.from) || (held > 0 && held < added.to - added.from) {
+            if !self.has_all_clocks_below(added.client.0, added.from) || (held > 0 && held < added.to - added.from) {
                 return None;
             }
             is_new |= held == 0;
         }
-        let has_required = clocks.required.iter().all(|required| self.holds_below(required.client.0, required.clock));
+        let has_required =
+            clocks.required.iter().all(|required| self.has_all_clocks_below(required.client.0, required.clock));
         has_required.then_some(is_new)
     }
 
@@ -194,7 +195,7 @@ fn name(document: u8) -> &'static str {
 }
 
 fn push_operation(document: u8, create: bool, clocks: UpdateClocks, bytes: usize) -> Operation {
-    match push_with(name(document), clocks, &"u".repeat(bytes)) {
+    match push_with_clocks(name(document), clocks, &"u".repeat(bytes)) {
         Operation::PushUpdate(PushUpdate { room, path, author, clocks, update, .. }) => {
             Operation::PushUpdate(PushUpdate { room, path, create, author, clocks, update })
         }
@@ -208,7 +209,9 @@ fn swap(shard: &mut Shard, document: u8, share: u64) {
     let from = before.map_or(0, |header| header.base_revision.0);
     let upto = from + (view.revision.0 - from) * share / 4;
     let base = vec![7; (upto * 9_000) as usize];
-    let writes = swap_base(&shard.tables, GROUP, ROOM, view.number, before.as_ref(), &base, Revision(upto)).unwrap();
+    let writes =
+        store_compacted_document(&shard.tables, GROUP, ROOM, view.number, before.as_ref(), &base, Revision(upto))
+            .unwrap();
     shard.write_local(writes.expect("the guard holds"));
     let base_read = read::document_base(&shard.tables, GROUP, ROOM, view.number).unwrap();
     assert_eq!(base_read.unwrap(), base);
@@ -305,12 +308,12 @@ proptest! {
         shard.advance();
         sweep_all(&mut shard, 7);
         check(&shard, &model);
-        shard.forget_former_documents();
+        shard.wait_until_removed_documents_expire();
         prop_assert_eq!(shard.next_due(), None);
         let keys = crate::keys::Keys::new(GROUP);
         let live: BTreeSet<u32> = model.documents.values().map(|document| document.number).collect();
-        for key in shard.tables.dump().keys().filter(|key| keys.local_all().contains(*key)) {
-            prop_assert!(live.contains(&keys.parse_local(key).unwrap().1.0));
+        for key in shard.tables.dump().keys().filter(|key| keys.all_replica_local_keys().contains(*key)) {
+            prop_assert!(live.contains(&keys.parse_replica_local_key(key).unwrap().1.0));
         }
     }
 }

@@ -15,7 +15,7 @@ fn updates(shard: &Shard, number: DocumentNumber) -> Vec<(u64, usize)> {
     updates.into_iter().map(|stored| (stored.revision.0, stored.update.len())).collect()
 }
 
-fn without_create(mut operation: Operation) -> Operation {
+fn without_create_flag(mut operation: Operation) -> Operation {
     if let Operation::PushUpdate(PushUpdate { create, .. }) = &mut operation {
         *create = false;
     }
@@ -84,7 +84,11 @@ fn update_with_a_clock_gap_is_refused_and_writes_nothing() {
         clocks(&[(8, 0, 1), (9, 1, 2)], &[], false),
         clocks(&[], &[(9, 1)], true),
     ] {
-        assert_eq!(shard.run(push_with("d", clocks.clone(), "x")), Outcome::Refused(Refusal::NeedSync), "{clocks:?}");
+        assert_eq!(
+            shard.run(push_with_clocks("d", clocks.clone(), "x")),
+            Outcome::Refused(Refusal::NeedSync),
+            "{clocks:?}"
+        );
         assert_eq!(shard.tables.dump(), before);
     }
     assert_eq!(shard.run(push("new", &[(7, 1, 2)])), Outcome::Refused(Refusal::NeedSync));
@@ -110,13 +114,13 @@ fn repeated_delete_only_update_is_stored_each_time() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(7, 0, 3)]));
     for revision in [3, 4] {
-        let deletes = push_with("d", clocks(&[], &[(7, 3)], true), "x");
+        let deletes = push_with_clocks("d", clocks(&[], &[(7, 3)], true), "x");
         assert_eq!(shard.run(deletes), Outcome::Pushed { revision: Revision(revision) });
     }
     assert_eq!(updates(&shard, number("d", &shard)), [(2, 3), (3, 1), (4, 1)]);
     // Push an update that deletes content and repeats older clocks. The document's clock must stay at 9.
     shard.run(push("d", &[(7, 3, 9)]));
-    shard.run(push_with("d", clocks(&[(7, 0, 3)], &[], true), "x"));
+    shard.run(push_with_clocks("d", clocks(&[(7, 0, 3)], &[], true), "x"));
     let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, number("d", &shard)).unwrap();
     assert_eq!(clocks, [(YjsClient(7), 9)].into());
 }
@@ -134,12 +138,12 @@ fn update_can_depend_on_an_earlier_update_in_the_same_entry() {
 #[test]
 fn missing_document_is_created_only_with_the_create_flag() {
     let mut shard = Shard::with_room();
-    for operation in [without_create(push("d", &[(1, 0, 1)])), rename_document("d", "e"), delete_document("d")] {
+    for operation in [without_create_flag(push("d", &[(1, 0, 1)])), rename_document("d", "e"), delete_document("d")] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::DocumentNotFound));
     }
     assert_eq!(shard.run(push("d", &[])), Outcome::Pushed { revision: Revision(2) }, "an empty push makes it too");
     assert_eq!(updates(&shard, number("d", &shard)), []);
-    assert_eq!(shard.run(without_create(push("d", &[(1, 0, 1)]))), Outcome::Pushed { revision: Revision(3) });
+    assert_eq!(shard.run(without_create_flag(push("d", &[(1, 0, 1)]))), Outcome::Pushed { revision: Revision(3) });
 }
 
 #[test]
@@ -189,7 +193,7 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
     audit(&shard.tables);
     let clocks = |number| read::document_clocks(&shard.tables, GROUP, ROOM, DocumentNumber(number)).unwrap();
     assert_eq!((clocks(1).len(), clocks(2).len()), (0, 1));
-    shard.forget_former_documents();
+    shard.wait_until_removed_documents_expire();
     assert_eq!(shard.next_due(), None);
 }
 
@@ -206,7 +210,7 @@ fn clocks_of_a_deleted_document_are_removed_incrementally() {
     audit(&shard.tables);
     assert_eq!(shard.advance(), 2);
     audit(&shard.tables);
-    shard.forget_former_documents();
+    shard.wait_until_removed_documents_expire();
     assert_eq!(shard.next_due(), None);
 }
 
@@ -222,7 +226,7 @@ fn deleting_a_room_during_document_cleanup_leaves_no_timers() {
         audit(&shard.tables);
     }
     audit(&shard.tables);
-    shard.forget_former_documents();
+    shard.wait_until_removed_documents_expire();
     assert_eq!(shard.next_due(), None);
 }
 

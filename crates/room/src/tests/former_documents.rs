@@ -7,11 +7,11 @@ use super::audit::audit;
 use super::harness::*;
 use crate::{Outcome, read};
 
-fn is_copy(shard: &Shard, document: &str, clients: &[u64]) -> bool {
-    is_copy_in(shard, ROOM, document, clients)
+fn is_copy_of_removed_document(shard: &Shard, document: &str, clients: &[u64]) -> bool {
+    is_copy_of_removed_document_in_room(shard, ROOM, document, clients)
 }
 
-fn is_copy_in(shard: &Shard, room: RoomUid, document: &str, clients: &[u64]) -> bool {
+fn is_copy_of_removed_document_in_room(shard: &Shard, room: RoomUid, document: &str, clients: &[u64]) -> bool {
     let copy = clients.iter().map(|client| (YjsClient(*client), 1)).collect();
     read::is_copy_of_former_document(&shard.tables, GROUP, room, &path(document), &copy).unwrap()
 }
@@ -20,25 +20,25 @@ fn is_copy_in(shard: &Shard, room: RoomUid, document: &str, clients: &[u64]) -> 
 fn copy_of_a_deleted_document_is_detected_until_its_record_expires() {
     let mut shard = Shard::with_room();
     shard.entry(vec![push("d", &[(7_000, 0, 3)]).into(), push("d", &[(300_000, 0, 1)]).into()]);
-    assert!(!is_copy(&shard, "d", &[7_000]), "it is there");
+    assert!(!is_copy_of_removed_document(&shard, "d", &[7_000]), "it is there");
     // Clients that write in the same entry as the deletion are recorded too.
     shard.entry(vec![push("d", &[(9_000, 0, 1)]).into(), delete_document("d").into()]);
     for clients in [&[7_000][..], &[300_000], &[9_000], &[1_000, 2_000, 9_000]] {
-        assert!(is_copy(&shard, "d", clients), "{clients:?}");
+        assert!(is_copy_of_removed_document(&shard, "d", clients), "{clients:?}");
     }
-    assert!(!is_copy(&shard, "d", &[8_000]), "written offline, for a new document");
-    assert!(!is_copy(&shard, "e", &[7_000]), "of another path");
+    assert!(!is_copy_of_removed_document(&shard, "d", &[8_000]), "written offline, for a new document");
+    assert!(!is_copy_of_removed_document(&shard, "e", &[7_000]), "of another path");
     shard.run(push("d", &[(20_000, 0, 1)]));
-    assert!(is_copy(&shard, "d", &[7_000]), "the new document has nothing of it");
-    assert!(!is_copy(&shard, "d", &[7_000, 20_000]), "who has the new one may go on");
+    assert!(is_copy_of_removed_document(&shard, "d", &[7_000]), "the new document has nothing of it");
+    assert!(!is_copy_of_removed_document(&shard, "d", &[7_000, 20_000]), "who has the new one may go on");
     audit(&shard.tables);
     shard.advance();
     shard.wait(FORMER_DOCUMENT_MS - 1);
     shard.advance();
-    assert!(is_copy(&shard, "d", &[7_000]));
+    assert!(is_copy_of_removed_document(&shard, "d", &[7_000]));
     shard.wait(1);
     shard.advance();
-    assert!(!is_copy(&shard, "d", &[7_000]), "forgotten");
+    assert!(!is_copy_of_removed_document(&shard, "d", &[7_000]), "forgotten");
     audit(&shard.tables);
 }
 
@@ -47,11 +47,11 @@ fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
     let mut shard = Shard::with_room();
     shard.run(push("a", &[(7_000, 0, 3)]));
     shard.run(rename_document("a", "b"));
-    assert!(is_copy(&shard, "a", &[7_000]));
-    assert!(!is_copy(&shard, "b", &[7_000]));
+    assert!(is_copy_of_removed_document(&shard, "a", &[7_000]));
+    assert!(!is_copy_of_removed_document(&shard, "b", &[7_000]));
     shard.run(rename_document("b", "a"));
-    assert!(!is_copy(&shard, "a", &[7_000]), "it is back");
-    assert!(is_copy(&shard, "b", &[7_000]));
+    assert!(!is_copy_of_removed_document(&shard, "a", &[7_000]), "it is back");
+    assert!(is_copy_of_removed_document(&shard, "b", &[7_000]));
     audit(&shard.tables);
 }
 
@@ -59,7 +59,7 @@ fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
 fn watcher_resuming_from_an_old_revision_learns_that_the_document_was_replaced() {
     let mut shard = Shard::with_room();
     let followed_former = |shard: &Shard, up_to| {
-        read::followed_former_document(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
+        read::watched_document_was_replaced(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
     };
     shard.run(push("a", &[(7_000, 0, 1)]));
     let first = shard.revision();
@@ -90,10 +90,13 @@ fn small_yjs_client_ids_are_ignored_when_detecting_copies() {
     let mut shard = Shard::with_room();
     let template = || push("d", &[(999, 0, 3)]);
     shard.entry(vec![template().into(), push("d", &[(1_000, 0, 1)]).into(), delete_document("d").into()]);
-    assert!(!is_copy(&shard, "d", &[999]), "it has the template alone");
-    assert!(is_copy(&shard, "d", &[999, 1_000]));
+    assert!(!is_copy_of_removed_document(&shard, "d", &[999]), "it has the template alone");
+    assert!(is_copy_of_removed_document(&shard, "d", &[999, 1_000]));
     shard.run(template());
-    assert!(is_copy(&shard, "d", &[999, 1_000]), "all that it shares with the new document is the template");
+    assert!(
+        is_copy_of_removed_document(&shard, "d", &[999, 1_000]),
+        "all that it shares with the new document is the template"
+    );
     shard.run(delete_document("d"));
     assert_eq!(former_documents(&shard), 1, "nothing is remembered of the template");
     audit(&shard.tables);
@@ -109,9 +112,9 @@ fn copy_from_a_deleted_room_is_detected_in_a_new_room_of_the_same_name() {
     assert!(shard.advance() > 3, "documents go in steps");
     let Outcome::RoomCreated { room, .. } = shard.run(create_room("room")) else { panic!("a new room") };
     for document in 0..100 {
-        assert!(is_copy_in(&shard, room, &format!("d/{document}"), &[1_000 + document]));
+        assert!(is_copy_of_removed_document_in_room(&shard, room, &format!("d/{document}"), &[1_000 + document]));
     }
-    assert!(!is_copy_in(&shard, room, "d/1", &[1_002]));
+    assert!(!is_copy_of_removed_document_in_room(&shard, room, "d/1", &[1_002]));
     audit(&shard.tables);
     shard.wait(FORMER_DOCUMENT_MS);
     shard.advance();
@@ -172,15 +175,18 @@ fn records_of_deleted_documents_are_limited_per_path() {
         shard.wait(1);
     }
     assert_eq!(former_documents(&shard), 64);
-    assert!(is_copy(&shard, "d", &[1_099]) && !is_copy(&shard, "d", &[1_000]), "the newest are remembered");
+    assert!(
+        is_copy_of_removed_document(&shard, "d", &[1_099]) && !is_copy_of_removed_document(&shard, "d", &[1_000]),
+        "the newest are remembered"
+    );
     audit(&shard.tables);
-    shard.forget_former_documents();
+    shard.wait_until_removed_documents_expire();
     assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
 }
 
 /// Returns a shard in which `count` documents were created and deleted. Each document's number, counted from 1,000, is
 /// used in its path and as its Yjs client id.
-fn with_deleted_documents(count: u64) -> Shard {
+fn shard_with_deleted_documents(count: u64) -> Shard {
     let mut shard = Shard::with_room();
     for first in (1_000..1_000 + count).step_by(250) {
         let commands = (first..first + 250).flat_map(|number| {
@@ -195,9 +201,13 @@ fn with_deleted_documents(count: u64) -> Shard {
 
 #[test]
 fn records_of_deleted_documents_are_limited_per_room() {
-    let mut shard = with_deleted_documents(10_500);
+    let mut shard = shard_with_deleted_documents(10_500);
     assert_eq!(former_documents(&shard), 10_000);
-    assert!(is_copy(&shard, "d/1500", &[1_500]) && !is_copy(&shard, "d/1499", &[1_499]), "the newest are remembered");
+    assert!(
+        is_copy_of_removed_document(&shard, "d/1500", &[1_500])
+            && !is_copy_of_removed_document(&shard, "d/1499", &[1_499]),
+        "the newest are remembered"
+    );
     audit(&shard.tables);
     // Wait until all records have expired except those of the last 250 documents, which were deleted one millisecond
     // ago.
@@ -205,15 +215,15 @@ fn records_of_deleted_documents_are_limited_per_room() {
     shard.advance();
     assert_eq!(former_documents(&shard), 250, "those that were deleted last");
     audit(&shard.tables);
-    shard.forget_former_documents();
+    shard.wait_until_removed_documents_expire();
     assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
 }
 
 #[test]
 fn deleting_a_document_reads_a_bounded_number_of_earlier_deletion_records() {
-    let mut shard = with_deleted_documents(10_000);
+    let mut shard = shard_with_deleted_documents(10_000);
     shard.run(push("d", &[(1_000, 0, 1)]));
-    let read = shard.reads_of_command(delete_document("d"));
+    let read = shard.count_reads_of_command(delete_document("d"));
     assert!(read < 30, "{read} pairs were read");
 }
 
@@ -222,6 +232,6 @@ fn deleting_a_document_reads_a_bounded_number_of_yjs_client_ids() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (0..50_000).map(|client| (client, 0, 1)).collect();
     shard.run(push("d", &many));
-    let read = shard.reads_of_command(delete_document("d"));
+    let read = shard.count_reads_of_command(delete_document("d"));
     assert!(read < 20_000, "{read} pairs were read");
 }

@@ -62,15 +62,15 @@ impl Shard {
     }
 
     /// Returns the number of key-value pairs that a function reads.
-    pub fn reads_of(&self, function: impl FnOnce(&dyn TableReads)) -> usize {
+    pub fn count_reads_of(&self, function: impl FnOnce(&dyn TableReads)) -> usize {
         let tables = CountingTables { tables: &self.tables, read: Cell::new(0) };
         function(&tables);
         tables.read.get()
     }
 
     /// Returns the number of key-value pairs that a command reads. The command's writes are discarded.
-    pub fn reads_of_command(&self, command: impl Into<Command>) -> usize {
-        self.reads_of(|tables| {
+    pub fn count_reads_of_command(&self, command: impl Into<Command>) -> usize {
+        self.count_reads_of(|tables| {
             let mut batch = Batch::new(GROUP, tables, Warm::default()).unwrap();
             batch.apply(Stamp { level: self.level, ..stamp(self.now) }, vec![command.into()]).unwrap();
         })
@@ -83,7 +83,7 @@ impl Shard {
     /// Leases `count` items, each to a different consumer, so that the leases expire independently.
     pub fn lease_to_separate_consumers(&mut self, count: usize) {
         for consumer in 0..count {
-            let deliveries = leased(self.run(lease_for(&format!("worker {consumer}"), 1, 0)));
+            let deliveries = leased(self.run(lease_command_for_consumer(&format!("worker {consumer}"), 1, 0)));
             assert_eq!(deliveries.len(), 1);
         }
     }
@@ -104,7 +104,7 @@ impl Shard {
     }
 
     /// Advances time until the records of deleted and renamed documents have expired.
-    pub fn forget_former_documents(&mut self) {
+    pub fn wait_until_removed_documents_expire(&mut self) {
         self.wait(FORMER_DOCUMENT_MS);
         self.advance();
     }
@@ -135,7 +135,7 @@ impl Shard {
 
     /// Stores the writes that a function of [`crate::local`] returned.
     pub fn write_local(&mut self, writes: Writes) {
-        let local = Keys::new(GROUP).local_all();
+        let local = Keys::new(GROUP).all_replica_local_keys();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
         self.tables.write(writes);
     }
@@ -215,7 +215,7 @@ pub(super) fn wakes(effects: Vec<Effect>) -> Vec<String> {
 }
 
 /// Returns the names of the queues whose lease limit per consumer was raised.
-pub(super) fn all_freed(effects: &[Effect]) -> BTreeSet<String> {
+pub(super) fn queues_with_raised_consumer_limit(effects: &[Effect]) -> BTreeSet<String> {
     let queue = |effect: &Effect| match effect {
         Effect::ConsumersFreed { queue, .. } => Some(queue.to_string()),
         _ => None,

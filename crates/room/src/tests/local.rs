@@ -5,13 +5,13 @@ use conclave_types::{DocumentNumber, Revision, Timestamp};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{LocalHeader, swap_base, sweep};
+use crate::local::{LocalHeader, store_compacted_document, sweep};
 use crate::{Batch, TableReads, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
 
 /// Returns a shard with one document that has `updates` one-byte updates, starting at revision 2.
-fn shard_with(updates: u64) -> Shard {
+fn shard_with_updates(updates: u64) -> Shard {
     let mut shard = Shard::with_room();
     (0..updates).for_each(|clock| {
         shard.run(push("d", &[(1, clock, clock + 1)]));
@@ -36,11 +36,12 @@ fn kept(shard: &Shard) -> Vec<u64> {
 /// true if the result was accepted.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
-    swap_from(shard, expected.as_ref(), base, upto)
+    store_compaction_if_state_is(shard, expected.as_ref(), base, upto)
 }
 
-fn swap_from(shard: &mut Shard, expected: Option<&LocalHeader>, base: &[u8], upto: u64) -> bool {
-    let writes = swap_base(&shard.tables, GROUP, ROOM, DOCUMENT, expected, base, Revision(upto)).unwrap();
+fn store_compaction_if_state_is(shard: &mut Shard, expected: Option<&LocalHeader>, base: &[u8], upto: u64) -> bool {
+    let writes =
+        store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, expected, base, Revision(upto)).unwrap();
     let swapped = writes.is_some();
     shard.write_local(writes.unwrap_or_default());
     swapped
@@ -48,7 +49,7 @@ fn swap_from(shard: &mut Shard, expected: Option<&LocalHeader>, base: &[u8], upt
 
 #[test]
 fn compacted_updates_are_kept_until_the_next_compaction() {
-    let mut shard = shard_with(6);
+    let mut shard = shard_with_updates(6);
     assert_eq!((header(&shard), base(&shard)), (None, None));
     assert!(swap(&mut shard, b"first", 4));
     assert_eq!(
@@ -72,7 +73,7 @@ fn compacted_updates_are_kept_until_the_next_compaction() {
 
 #[test]
 fn compacted_document_spanning_several_chunks_round_trips() {
-    let mut shard = shard_with(1);
+    let mut shard = shard_with_updates(1);
     let mut large: Vec<u8> = (0..200_000u32).map(|index| (index % 251) as u8).collect();
     for length in [200_000, 3 << 16, (1 << 16) + 1, 1 << 16, 1, 0] {
         large.truncate(length);
@@ -85,14 +86,14 @@ fn compacted_document_spanning_several_chunks_round_trips() {
 
 #[test]
 fn compaction_result_based_on_stale_state_is_refused() {
-    let mut shard = shard_with(3);
+    let mut shard = shard_with_updates(3);
     assert!(!swap(&mut shard, b"x", 5), "beyond the document");
     assert!(swap(&mut shard, b"first", 3));
     let first = header(&shard);
-    assert!(!swap_from(&mut shard, None, b"x", 4), "another base came first");
+    assert!(!store_compaction_if_state_is(&mut shard, None, b"x", 4), "another base came first");
     assert!(!swap(&mut shard, b"x", 2), "older than the present one");
     assert!(swap(&mut shard, b"second", 4));
-    assert!(!swap_from(&mut shard, first.as_ref(), b"x", 4));
+    assert!(!store_compaction_if_state_is(&mut shard, first.as_ref(), b"x", 4));
     assert_eq!(base(&shard).unwrap(), "second");
     shard.run(delete_document("d"));
     assert!(!swap(&mut shard, b"x", 4), "the document is gone");
@@ -100,7 +101,7 @@ fn compaction_result_based_on_stale_state_is_refused() {
 
 #[test]
 fn compaction_up_to_a_rename_revision_records_the_correct_update_count() {
-    let mut shard = shard_with(2);
+    let mut shard = shard_with_updates(2);
     shard.run(rename_document("d", "e"));
     assert!(swap(&mut shard, b"x", 4));
     assert_eq!(header(&shard).unwrap().updates, 2);
@@ -125,14 +126,14 @@ fn sweep_all(shard: &mut Shard, limit: usize) -> usize {
 }
 
 fn local_keys(shard: &Shard) -> usize {
-    let all = crate::keys::Keys::new(GROUP).local_all();
+    let all = crate::keys::Keys::new(GROUP).all_replica_local_keys();
     shard.tables.scan(&all.start, &all.end).count()
 }
 
 #[test]
 fn a_sweep_removes_deleted_documents_and_leaves_the_others() {
     for limit in [0, 1, 3, 100] {
-        let mut shard = shard_with(5);
+        let mut shard = shard_with_updates(5);
         swap(&mut shard, &[0; 70_000], 6);
         for document in ["b", "c", "e"] {
             shard.run(push(document, &[(1, 0, 1)]));
@@ -152,7 +153,7 @@ fn a_sweep_removes_deleted_documents_and_leaves_the_others() {
 
 #[test]
 fn sweep_removes_local_documents_of_a_purged_room() {
-    let mut shard = shard_with(5);
+    let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
     shard.advance();
@@ -163,7 +164,7 @@ fn sweep_removes_local_documents_of_a_purged_room() {
 
 #[test]
 fn a_sweep_removes_documents_of_a_room_that_is_being_deleted() {
-    let mut shard = shard_with(5);
+    let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
     sweep_all(&mut shard, 4);
@@ -172,8 +173,8 @@ fn a_sweep_removes_documents_of_a_room_that_is_being_deleted() {
 
 #[test]
 fn applying_entries_never_deletes_replica_local_keys() {
-    let mut shard = shard_with(3);
-    let local = crate::keys::Keys::new(GROUP).local_all();
+    let mut shard = shard_with_updates(3);
+    let local = crate::keys::Keys::new(GROUP).all_replica_local_keys();
     for operation in [
         push("d", &[(1, 3, 4)]),
         rename_document("d", "e"),

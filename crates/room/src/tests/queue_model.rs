@@ -271,9 +271,9 @@ impl ShardAndModel {
     /// queue's wake-up is enough.
     fn run(&mut self, name: &str, step: Step) {
         let (before, queues) = (self.receivers(), self.plain.queues.clone());
-        let effects = self.run_one(name, step);
+        let effects = self.apply_step_to_shard_and_model(name, step);
         self.compare();
-        let (told, all_told) = (freed(effects.clone()), all_freed(&effects));
+        let (told, all_told) = (freed(effects.clone()), queues_with_raised_consumer_limit(&effects));
         let woken = wakes(effects);
         for (queue, consumer) in self.receivers().difference(&before) {
             let hears = match queues.get(queue).is_some_and(|queue| queue.is_full(consumer)) {
@@ -284,7 +284,7 @@ impl ShardAndModel {
         }
     }
 
-    fn run_one(&mut self, name: &str, step: Step) -> Vec<Effect> {
+    fn apply_step_to_shard_and_model(&mut self, name: &str, step: Step) -> Vec<Effect> {
         match step {
             Step::Wait(ms) => {
                 self.shard.wait(ms);
@@ -294,7 +294,7 @@ impl ShardAndModel {
             Step::WaitForEnd(index, more) => {
                 let ends = self.plain.queues.get(name).map(|queue| queue.ends(self.plain.now)).unwrap_or_default();
                 let wait = if ends.is_empty() { 0 } else { index.get(&ends) + more - self.plain.now };
-                self.run_one(name, Step::Wait(wait))
+                self.apply_step_to_shard_and_model(name, Step::Wait(wait))
             }
             Step::Advance(limit) => self.advance(limit).0,
             Step::Send(options) => {
@@ -356,7 +356,7 @@ impl ShardAndModel {
             STREAM => Receiver::Consumer { participant: "ann".parse().unwrap() },
             call => Receiver::Session { session: SESSION, sequence: Sequence(call) },
         };
-        let mut operation = on(name, lease_as(most, receiver, again, lease_ms));
+        let mut operation = on(name, lease_command_for_receiver(most, receiver, again, lease_ms));
         if let Operation::LeaseItems(LeaseItems { consumer, take, window, .. }) = &mut operation {
             (*consumer, *take, *window) = (receive.consumer.clone(), receive.take, receive.window);
         }
@@ -410,7 +410,7 @@ impl ShardAndModel {
                 let block = tables.get(&keys.acked(ROOM, number, block_of(item))).unwrap();
                 block.is_some_and(|block| AckedBlock::decode(block).unwrap().attempt_of(item).is_some())
             };
-            self.plain.follow_acked(&name, is_remembered);
+            self.plain.sync_expired_acks_from_shard(&name, is_remembered);
             let header = tables.get(&keys.queue_header(ROOM, number)).unwrap().unwrap();
             let suspects = QueueHeader::decode(header).unwrap().suspects;
             let suspects: Vec<u64> = suspects.into_iter().map(|suspect| suspect.item).collect();

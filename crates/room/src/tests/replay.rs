@@ -18,7 +18,7 @@ use super::harness::*;
 use super::rooms::set_room;
 use crate::codec::Record;
 use crate::keys::{Keys, Tag};
-use crate::local::{swap_base, sweep};
+use crate::local::{store_compacted_document, sweep};
 use crate::memory::MemoryTables;
 use crate::operation::{DeleteRoom, UpdateRoom};
 use crate::queue::QueueHeader;
@@ -43,7 +43,7 @@ fn command() -> impl Strategy<Value = Command> {
         6 => (room(), 1..4usize).prop_map(|(room, count)| in_room(send(&vec!["body"; count]), room)),
         4 => (room(), 1..4u32, 1..2_000u64, 1..3u64, any::<bool>()).prop_map(|(room, most, lease_ms, sequence, again)| {
             let receiver = Receiver::Session { session: SESSION, sequence: Sequence(sequence) };
-            in_room(lease_as(most, receiver, again, lease_ms), room)
+            in_room(lease_command_for_receiver(most, receiver, again, lease_ms), room)
         }),
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| in_room(ack(&deliveries), room)),
@@ -51,9 +51,9 @@ fn command() -> impl Strategy<Value = Command> {
         // Use a limit that is never reached. A room purge counts the keys of stored outcomes against the limit, and
         // their number depends on how commands are split into entries. A lower limit would make the states differ.
         2 => Just(advance(10_000)),
-        12 => in_a_room(queue_operation()),
-        8 => in_a_room(document_operation()),
-        4 => in_a_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
+        12 => in_random_room(queue_operation()),
+        8 => in_random_room(document_operation()),
+        4 => in_random_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
         1 => (room(), 0..5u64, prop::option::of(1..3_000u64)).prop_map(|(room, max_messages, max_age_ms)| {
             let retention = Some(MessageRetention { max_messages, max_age_ms, ..MessageRetention::default() });
             Operation::UpdateRoom(UpdateRoom { room, metadata: None, annotations: None, retention, expected_etag: None })
@@ -95,9 +95,9 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
         6 => prop::collection::vec(options, 1..4)
             .prop_map(|options| send_each(&options.into_iter().map(|options| ("body", options)).collect::<Vec<_>>())),
         4 => (1..4u32, consumer(), 0..3u32)
-            .prop_map(|(most, consumer, window)| lease_for(consumer, most, window)),
+            .prop_map(|(most, consumer, window)| lease_command_for_consumer(consumer, most, window)),
         3 => (1..4u32, consumer(), 1..4u32)
-            .prop_map(|(most, consumer, window)| stream_for(consumer, most, window)),
+            .prop_map(|(most, consumer, window)| stream_lease_command(consumer, most, window)),
         3 => (consumer(), event).prop_map(|(consumer, event)| stream_event(consumer, event)),
         1 => (1..4u32).prop_map(take),
         3 => (of(), prop::option::of(0..500u64)).prop_map(|(of, delay)| nack(&of, delay)),
@@ -142,21 +142,22 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec((frame, any::<bool>(), any::<bool>()), 1..60).prop_map(|frames| {
         let rooms = ["room", "other"].map(|name| (create_room(name).into(), 0, false, false, Local::Nothing));
         let mut last = [0u64; 2];
-        let steps = frames.into_iter().map(move |((session, other, step, lag, is_whole, operation), entry, batch)| {
-            let session = usize::from(session == 0);
-            // Usually the next sequence number, sometimes a repeat or a gap.
-            let sequence = if step < 10 { last[session] + 1 } else { (last[session] + 2 * (step - 10)).max(1) };
-            last[session] = last[session].max(sequence);
-            let attachment = [1, 1, 2][usize::from(other.saturating_sub(9))];
-            let mut command = frame_of(attachment, sequence, sequence.saturating_sub(lag), operation);
-            if let Origin::Session(frame) = &mut command.origin {
-                frame.session = SessionId([session as u8; 16]);
-                if other == 1 {
-                    frame.owner = "eve".parse().unwrap();
+        let steps =
+            frames.into_iter().map(move |((session, other, step, lag, joins_previous, operation), entry, batch)| {
+                let session = usize::from(session == 0);
+                // Usually the next sequence number, sometimes a repeat or a gap.
+                let sequence = if step < 10 { last[session] + 1 } else { (last[session] + 2 * (step - 10)).max(1) };
+                last[session] = last[session].max(sequence);
+                let attachment = [1, 1, 2][usize::from(other.saturating_sub(9))];
+                let mut command = frame_on_stream(attachment, sequence, sequence.saturating_sub(lag), operation);
+                if let Origin::Session(frame) = &mut command.origin {
+                    frame.session = SessionId([session as u8; 16]);
+                    if other == 1 {
+                        frame.owner = "eve".parse().unwrap();
+                    }
                 }
-            }
-            (command, 0, entry && !is_whole, batch && !is_whole, Local::Nothing)
-        });
+                (command, 0, entry && !joins_previous, batch && !joins_previous, Local::Nothing)
+            });
         rooms.into_iter().chain(steps).collect()
     })
 }
@@ -166,7 +167,7 @@ fn document_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         6 => (name(), 1..3u64, 0..4u64, 1..3u64, prop::bool::weighted(0.3))
             .prop_map(|(name, client, from, count, deletes)| {
-                push_with(name, clocks(&[(client, from, from + count)], &[], deletes), "update")
+                push_with_clocks(name, clocks(&[(client, from, from + count)], &[], deletes), "update")
             }),
         1 => name().prop_map(create_document),
         1 => (name(), name()).prop_map(|(from, to)| rename_document(from, to)),
@@ -177,7 +178,7 @@ fn document_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-fn in_a_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<Value = Operation> {
+fn in_random_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<Value = Operation> {
     (operation, room()).prop_map(|(operation, room)| in_room(operation, room))
 }
 
@@ -214,11 +215,13 @@ impl Local {
                 let header = read::local_header(tables, GROUP, room, number).unwrap();
                 let upto = Revision(view.revision.0.saturating_sub(back));
                 let base = vec![1; 70_000 * usize::from(back == 0)];
-                swap_base(tables, GROUP, room, number, header.as_ref(), &base, upto).unwrap().unwrap_or_default()
+                store_compacted_document(tables, GROUP, room, number, header.as_ref(), &base, upto)
+                    .unwrap()
+                    .unwrap_or_default()
             }
             Local::Sweep(limit) => sweep(tables, GROUP, None, limit).unwrap().0,
             Local::Lose => {
-                let all = Keys::new(GROUP).local_all();
+                let all = Keys::new(GROUP).all_replica_local_keys();
                 tables.dump().into_keys().filter(|key| all.contains(key)).map(|key| (key, None)).collect()
             }
         };
@@ -240,7 +243,7 @@ fn origin() -> impl Strategy<Value = Origin> {
         2 => Just(Origin::Host),
         1 => (0..4u8).prop_map(|id| request(&id.to_string(), lease(0)).origin),
         4 => (0..2u8, 1..3u64, 1..30u64, 0..20u64).prop_map(|(session, attachment, sequence, acknowledged)| {
-            let mut origin = frame_of(attachment, sequence, acknowledged, lease(0)).origin;
+            let mut origin = frame_on_stream(attachment, sequence, acknowledged, lease(0)).origin;
             if let Origin::Session(frame) = &mut origin {
                 frame.session = SessionId([session; 16]);
             }
@@ -309,7 +312,7 @@ fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
     let keys = Keys::new(GROUP);
     let tag = |key: &[u8]| keys.parse_room_data(key).map_or(0, |(tag, _)| tag);
     let mut dump = tables.dump();
-    dump.retain(|key, _| tag(key) != Tag::StoredOutcomes as u8 && !keys.local_all().contains(key));
+    dump.retain(|key, _| tag(key) != Tag::StoredOutcomes as u8 && !keys.all_replica_local_keys().contains(key));
     for (key, value) in &mut dump {
         if tag(key) == Tag::Session as u8 {
             let record = SessionRecord::decode(value.clone()).unwrap();
@@ -326,7 +329,7 @@ fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
 
 /// Returns the key that holds the item bodies of a pack (items stored together). It differs from the pack's own key
 /// only in the tag byte.
-fn bodies_of(pack: &[u8]) -> Vec<u8> {
+fn bodies_key_of_pack(pack: &[u8]) -> Vec<u8> {
     const TAG: usize = 13;
     assert_eq!(pack[TAG], Tag::Pack as u8);
     [&pack[..TAG], &[Tag::Bodies as u8], &pack[TAG + 1..]].concat()
@@ -345,7 +348,7 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
             continue;
         }
         let (prefix, first) = (&key[..key.len() - 8], Keys::parse_item(key).unwrap());
-        let (pack, bodies_key) = (Pack::decode(value.clone()).unwrap(), bodies_of(key));
+        let (pack, bodies_key) = (Pack::decode(value.clone()).unwrap(), bodies_key_of_pack(key));
         let bodies = Bodies::decode(dump[&bodies_key].clone()).unwrap();
         for place in pack.fresh.with(pack.leased()).iter() {
             let lease = pack.lease_of(place).map(|lease| pack.leases[lease].in_flight(pack.sizes[place as usize]));

@@ -89,7 +89,7 @@ fn purged_room_leaves_no_keys() {
         in_room(&mut command, room);
         shard.run(command);
     }
-    let mut taken = lease_as(100, Receiver::Unnamed, false, 5_000);
+    let mut taken = lease_command_for_receiver(100, Receiver::Unnamed, false, 5_000);
     set_room(&mut taken, room);
     shard.run(taken);
     let mut done = ack(&[(1, 1), (2, 1)]);

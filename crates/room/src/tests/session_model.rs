@@ -31,7 +31,7 @@ fn command(step: &Step, now: u64) -> Command {
     match *step {
         Step::Attach { presented } => attach(presented, now, true).into(),
         Step::Frame { attachment, sequence, acknowledged } => {
-            frame_of(attachment, sequence, acknowledged, send(&[&sequence.to_string()]))
+            frame_on_stream(attachment, sequence, acknowledged, send(&[&sequence.to_string()]))
         }
         Step::EndOfEntry | Step::Wait(_) => panic!("not a command"),
     }

@@ -58,12 +58,12 @@ fn pushes_and_posts_keep_to_their_write_budget() {
 }
 
 /// Returns a shard with 2,000 consumers that each hold one item. Each consumer is named after its item number.
-fn with_consumers(level: FeatureLevel) -> Shard {
+fn shard_with_many_consumers(level: FeatureLevel) -> Shard {
     let mut shard = Shard::with_room();
     shard.level = level;
     shard.run(make(SettingsPatch { max_in_flight: Some(2_000), ..SettingsPatch::default() }));
     for item in 1..=2_000 {
-        shard.entry(vec![send(&["x"]).into(), stream_for(&item.to_string(), 1, 1).into()]);
+        shard.entry(vec![send(&["x"]).into(), stream_lease_command(&item.to_string(), 1, 1).into()]);
     }
     assert_eq!(shard.sizes(), (0, 2_000));
     shard
@@ -71,9 +71,9 @@ fn with_consumers(level: FeatureLevel) -> Shard {
 
 #[test]
 fn stream_event_reads_only_the_leases_of_its_consumer() {
-    let mut shard = with_consumers(FeatureLevel::LATEST);
+    let mut shard = shard_with_many_consumers(FeatureLevel::LATEST);
     for event in [StreamEvent::Disconnected, StreamEvent::Resumed, StreamEvent::Disconnected, StreamEvent::Started] {
-        let read = shard.reads_of_command(stream_event("1000", event));
+        let read = shard.count_reads_of_command(stream_event("1000", event));
         assert!(read < 50, "{event:?} reads {read} pairs");
         shard.run(stream_event("1000", event));
     }
@@ -82,18 +82,18 @@ fn stream_event_reads_only_the_leases_of_its_consumer() {
 
 #[test]
 fn first_stream_event_after_an_upgrade_indexes_the_leases_of_all_consumers() {
-    let mut shard = with_consumers(FeatureLevel::FIRST);
+    let mut shard = shard_with_many_consumers(FeatureLevel::FIRST);
     shard.level = FeatureLevel::LATEST;
     shard.run(stream_event("1", StreamEvent::Disconnected));
     audit(&shard.tables);
-    let read = shard.reads_of_command(stream_event("1000", StreamEvent::Disconnected));
+    let read = shard.count_reads_of_command(stream_event("1000", StreamEvent::Disconnected));
     assert!(read < 50, "{read} pairs were read");
 }
 
 #[test]
 fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
-    let shard = with_consumers(FeatureLevel::LATEST);
-    let read = shard.reads_of(|tables| {
+    let shard = shard_with_many_consumers(FeatureLevel::LATEST);
+    let read = shard.count_reads_of(|tables| {
         let by = "ann".parse().unwrap();
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);

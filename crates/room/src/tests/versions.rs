@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{swap_base, sweep};
+use crate::local::{store_compacted_document, sweep};
 use crate::{Effect, Outcome, Refusal, TableReads, VersionView, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
@@ -38,7 +38,7 @@ fn content(shard: &Shard, version: u64) -> String {
 /// Pushes `text` as one update.
 fn write(shard: &mut Shard, text: &str) {
     let clock = shard.document("d").map_or(0, |document| document.updates);
-    let pushed = shard.run(push_with("d", clocks(&[(1, clock, clock + 1)], &[], false), text));
+    let pushed = shard.run(push_with_clocks("d", clocks(&[(1, clock, clock + 1)], &[], false), text));
     assert!(matches!(pushed, Outcome::Pushed { .. }), "{pushed:?}");
 }
 
@@ -50,7 +50,8 @@ fn compact(shard: &mut Shard, upto: u64) {
     let updates = read::document_updates(&shard.tables, GROUP, ROOM, DOCUMENT, from, 1_000, usize::MAX).unwrap();
     let merged = updates.into_iter().filter(|stored| stored.revision.0 <= upto).map(|stored| stored.update);
     let base = std::iter::once(base).chain(merged).collect::<Vec<_>>().concat();
-    let writes = swap_base(&shard.tables, GROUP, ROOM, DOCUMENT, header.as_ref(), &base, Revision(upto)).unwrap();
+    let writes =
+        store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, header.as_ref(), &base, Revision(upto)).unwrap();
     shard.write_local(writes.expect("the guard holds"));
 }
 
@@ -217,7 +218,7 @@ fn deleting_a_document_or_room_removes_its_versions() {
         }
         sweep_all(&mut shard, 3);
         assert_eq!(versions(&shard), []);
-        shard.forget_former_documents();
+        shard.wait_until_removed_documents_expire();
         let left = shard.tables.dump().len();
         assert!(left <= 7, "{left} keys are left: the room's own, and that there was a document");
         assert_eq!(shard.next_due(), None);

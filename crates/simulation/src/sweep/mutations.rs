@@ -48,7 +48,7 @@ fn search(options: &Options, bug: Bug) -> Vec<(u64, String)> {
             if search >= SEARCHES {
                 return done;
             }
-            done.push((search, one_search(options, bug, options.seeds.start + search * APART)));
+            done.push((search, count_seeds_until_bug_is_caught(options, bug, options.seeds.start + search * APART)));
         }
     };
     let mut searches: Vec<(u64, (u64, String))> = std::thread::scope(|scope| {
@@ -59,7 +59,7 @@ fn search(options: &Options, bug: Bug) -> Vec<(u64, String)> {
     searches.into_iter().map(|(_, found)| found).collect()
 }
 
-fn one_search(options: &Options, bug: Bug, first: u64) -> (u64, String) {
+fn count_seeds_until_bug_is_caught(options: &Options, bug: Bug, first: u64) -> (u64, String) {
     for seed in first..first + MOST_SEEDS {
         let outcome = child::play(options, seed, &[(PLANTED_BUG, bug.name())]);
         if let Finding::Violations(found) = outcome.finding {

@@ -43,7 +43,7 @@ impl RocksEngine {
     pub(super) fn rotate_segment_if_due(&self) -> Result<(), EngineError> {
         let Some(mut begun) = self.segment_begun.try_lock() else { return Ok(()) };
         let is_complete = self.options.is_segment_complete(self.wal.segment_bytes(), begun.elapsed());
-        if is_complete && self.is_flushed()? && self.wal.next_segment() {
+        if is_complete && self.is_flushed()? && self.wal.try_start_next_segment() {
             *begun = Instant::now();
             self.begin_flush()?;
         }
@@ -75,26 +75,26 @@ impl RocksEngine {
     /// compaction.
     pub(super) fn measured_pressure(&self) -> f64 {
         let measured = *self.measured.lock();
-        if measured.is_older_than(ASKED_AFTER) { self.measure_pressure() } else { measured.pressure }
+        if measured.is_older_than(ASKED_AFTER) { self.measure_and_cache_pressure() } else { measured.pressure }
     }
 
     /// Measures the write pressure again if the last measurement is stale.
     pub(super) fn update_pressure(&self) {
         if self.measured.lock().is_older_than(MEASURED_FOR) {
-            self.measure_pressure();
+            self.measure_and_cache_pressure();
         }
     }
 
-    fn measure_pressure(&self) -> f64 {
+    fn measure_and_cache_pressure(&self) -> f64 {
         // Treat an error as no pressure. The failure is not hidden, because the store's next write will fail too.
-        let pressure = self.pressure_now().unwrap_or(0.0);
+        let pressure = self.compute_write_pressure().unwrap_or(0.0);
         *self.measured.lock() = Measured { pressure, at: Some(Instant::now()) };
         pressure
     }
 
-    fn pressure_now(&self) -> Result<f64, EngineError> {
+    fn compute_write_pressure(&self) -> Result<f64, EngineError> {
         let options = &self.options;
-        let unflushed = self.sum(CUR_SIZE_ALL_MEM_TABLES)? + self.wal.waiting_bytes() as u64;
+        let unflushed = self.sum(CUR_SIZE_ALL_MEM_TABLES)? + self.wal.buffered_bytes() as u64;
         let level_0 = self.sum(LEVEL_0_FILES)?;
         let uncompacted = self.sum(ESTIMATE_PENDING_COMPACTION_BYTES)?;
         let part = |value: u64, slow: u64, stop: u64| value.saturating_sub(slow) as f64 / (stop - slow).max(1) as f64;

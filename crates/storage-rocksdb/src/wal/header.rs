@@ -37,7 +37,7 @@ impl Header {
         }
         match Header::decode(&bytes) {
             Some(header) => Ok(Some(header)),
-            None if is_checked(&bytes) => Err(EngineError::Open(format!(
+            None if has_valid_checksum(&bytes) => Err(EngineError::Open(format!(
                 "{} was written by another version, in a format that this one does not know",
                 path.display()
             ))),
@@ -63,7 +63,7 @@ impl Header {
     }
 }
 
-fn is_checked(bytes: &[u8; HEADER_BYTES]) -> bool {
+fn has_valid_checksum(bytes: &[u8; HEADER_BYTES]) -> bool {
     bytes[CONTENT_BYTES..] == crc32c::crc32c(&bytes[..CONTENT_BYTES]).to_le_bytes()
 }
 

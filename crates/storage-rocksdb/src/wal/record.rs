@@ -37,7 +37,7 @@ impl<'a> Records<'a> {
     }
 
     /// True if a later valid record shows that the first invalid record had been synced.
-    pub fn next_record_was_synced(&self) -> bool {
+    pub fn first_invalid_record_was_synced(&self) -> bool {
         let missing = self.end + 1;
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };
@@ -86,7 +86,7 @@ pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch
 }
 
 /// Recomputes the checksums of the records in `bytes`, numbered from `first`, for another segment.
-pub fn move_to(bytes: &mut [u8], segment: u64, first: u64) {
+pub fn rechecksum_for_segment(bytes: &mut [u8], segment: u64, first: u64) {
     let (mut rest, mut number) = (bytes, first);
     while let Some((head, behind)) = rest.split_first_chunk_mut::<HEAD_BYTES>() {
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;

@@ -49,7 +49,7 @@ fn replay_returns_the_records_of_the_last_two_segments_in_order() {
         let expected: Vec<_> = (first + 1..=segment * 10 + 10).map(batch).collect();
         assert_eq!(replayed(folder.path()).unwrap(), expected, "segment {segment}");
         assert_eq!(replayed_after(folder.path(), first + 5).unwrap(), expected[5..], "segment {segment}");
-        assert!(wal.next_segment());
+        assert!(wal.try_start_next_segment());
     }
     assert_eq!(wal.sync().unwrap(), 70);
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count() as u64, FILES);
@@ -62,7 +62,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
     add(&wal, &batch(1));
     wal.sync().unwrap();
     (2..=5).for_each(|number| add(&wal, &batch(number)));
-    assert!(wal.next_segment());
+    assert!(wal.try_start_next_segment());
     assert_eq!(replayed(folder.path()).unwrap(), [batch(1)]);
     add(&wal, &batch(6));
     wal.sync().unwrap();
@@ -74,13 +74,13 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
 fn empty_or_unsynced_segment_is_not_rotated() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
-    assert!(!wal.next_segment());
+    assert!(!wal.try_start_next_segment());
     let large = vec![0; MAX_WAITING_BYTES + 1];
     add(&wal, &large);
     assert!(wal.lock_tail().waiting.is_empty(), "much that waits is written without a sync");
-    assert!(!wal.next_segment());
+    assert!(!wal.try_start_next_segment());
     wal.sync().unwrap();
-    assert!(wal.next_segment());
+    assert!(wal.try_start_next_segment());
     assert_eq!(replayed(folder.path()).unwrap(), [large]);
 }
 
@@ -122,7 +122,7 @@ fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let wal = begin(folder.path());
     add(&wal, &batch(1));
     wal.sync().unwrap();
-    assert!(wal.next_segment());
+    assert!(wal.try_start_next_segment());
     (2..=4).for_each(|number| add(&wal, &batch(number)));
     wal.sync().unwrap();
     let undone = path(folder.path(), 2);
@@ -150,7 +150,7 @@ fn wal_corruption_is_detected_unless_it_looks_like_a_torn_tail() {
         add(&wal, &batch(number));
         wal.sync().unwrap();
         if number % 8 == 0 {
-            assert!(wal.next_segment());
+            assert!(wal.try_start_next_segment());
         }
     }
     drop(wal);
@@ -209,14 +209,14 @@ fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
         SYNCS.fetch_add(1, Ordering::Relaxed);
         file.sync_data()
     };
-    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, counted).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with_sync_function(0, counted).unwrap();
     assert_eq!(syncs(), 1);
     for round in 0..3 {
         add(&wal, &batch(round));
         assert_eq!(syncs(), 1 + round as usize);
         wal.sync().unwrap();
         assert_eq!(syncs(), 2 + round as usize);
-        assert!(wal.next_segment());
+        assert!(wal.try_start_next_segment());
     }
     wal.sync().unwrap();
     assert_eq!(syncs(), 4, "there was nothing to sync");
@@ -233,7 +233,7 @@ fn adding_a_wal_record_does_not_wait_for_a_running_sync() {
         drop(TURN.lock());
         Ok(())
     };
-    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, slow).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with_sync_function(0, slow).unwrap();
     add(&wal, &batch(1));
     let disk = TURN.lock();
     std::thread::scope(|scope| {
@@ -257,7 +257,7 @@ fn after_a_failed_sync_all_later_syncs_fail() {
         1 => Err(io::Error::other("the disk is gone")),
         _ => Ok(()),
     };
-    let wal = WalFiles::read(folder.path()).unwrap().begin_with(0, once).unwrap();
+    let wal = WalFiles::read(folder.path()).unwrap().begin_with_sync_function(0, once).unwrap();
     add(&wal, &batch(1));
     for _ in 0..2 {
         assert!(matches!(wal.sync(), Err(EngineError::Io(_))));

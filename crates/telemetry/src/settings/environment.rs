@@ -58,18 +58,18 @@ fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
     // Without an endpoint the other variables have no effect, so they are not read.
     let endpoint = names("ENDPOINT").into_iter().find(|name| variables.get(name).is_some())?;
     let disabled = variables.parsed("OTEL_SDK_DISABLED", boolean).unwrap_or(false);
-    if disabled || !variables.parsed(&format!("OTEL_{signal}_EXPORTER"), sends_otlp).unwrap_or(true) {
+    if disabled || !variables.parsed(&format!("OTEL_{signal}_EXPORTER"), exporters_include_otlp).unwrap_or(true) {
         return None;
     }
-    let insecure = variables.first_parsed(&names("INSECURE"), boolean).unwrap_or(false);
+    let insecure = variables.parse_first_valid(&names("INSECURE"), boolean).unwrap_or(false);
     // If the endpoint for this signal (traces or metrics) is invalid, export nothing. Falling back to the general
     // endpoint would send the data where the operator did not want it.
     let address = variables.parsed(&endpoint, |text| address(text, insecure))?;
-    variables.first_parsed(&names("PROTOCOL"), protocol);
+    variables.parse_first_valid(&names("PROTOCOL"), protocol);
     Some(Collector {
         address,
         headers: headers(variables, &names("HEADERS")),
-        timeout: variables.first_parsed(&names("TIMEOUT"), duration).unwrap_or(EXPORT_TIMEOUT),
+        timeout: variables.parse_first_valid(&names("TIMEOUT"), duration).unwrap_or(EXPORT_TIMEOUT),
     })
 }
 
@@ -109,13 +109,13 @@ fn identity(variables: &mut Variables<'_>, service: &str) -> Identity {
     let named = variables.get("OTEL_SERVICE_NAME").map(str::to_owned).or(named);
     Identity {
         service: named.unwrap_or_else(|| service.to_owned()),
-        instance: instance.unwrap_or_else(this_process),
+        instance: instance.unwrap_or_else(process_instance_name),
         attributes,
     }
 }
 
 /// Returns a unique name for this process: host name and process id.
-fn this_process() -> String {
+fn process_instance_name() -> String {
     format!("{}-{}", rustix::system::uname().nodename().to_string_lossy(), std::process::id())
 }
 
@@ -162,7 +162,7 @@ fn ratio(text: &str) -> Result<f64, Rule> {
 }
 
 /// True if the list of exporters includes OTLP. The Prometheus page is served regardless of this variable.
-fn sends_otlp(text: &str) -> Result<bool, Rule> {
+fn exporters_include_otlp(text: &str) -> Result<bool, Rule> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_ascii_lowercase()).collect();
     let are_known = names.iter().all(|name| ["otlp", "none", "prometheus"].contains(&name.as_str()));
     match names.iter().any(|name| name == "otlp") {

@@ -44,7 +44,7 @@ impl<'a> Variables<'a> {
     }
 
     /// Returns the first valid value among several variables.
-    pub fn first_parsed<T>(&mut self, names: &[String], parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
+    pub fn parse_first_valid<T>(&mut self, names: &[String], parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
         names.iter().find_map(|name| self.parsed(name, &parse))
     }
 

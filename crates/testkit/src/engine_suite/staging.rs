@@ -67,7 +67,7 @@ fn write_old_keys(engine: &dyn Engine) {
     });
 }
 
-fn assert_neighbours(engine: &dyn Engine) {
+fn assert_keys_outside_range_unchanged(engine: &dyn Engine) {
     for neighbour in [BEFORE, AFTER] {
         assert_eq!(engine.get(Family::State, neighbour).unwrap().unwrap(), "neighbour");
     }
@@ -87,7 +87,7 @@ pub fn installing_staged_keys_replaces_only_their_range(open: &impl OpenStore) {
         let mut back = pairs(engine.scan_back(Family::State, replaced()));
         back.reverse();
         assert_eq!(back, contents(generation, size));
-        assert_neighbours(&*engine);
+        assert_keys_outside_range_unchanged(&*engine);
         assert_eq!(present(&*before), old, "a view keeps what it shows");
         write(&*engine, |batch| batch.put(Family::State, key(0), b"written later"));
         assert_eq!(engine.get(Family::State, &key(0)).unwrap().unwrap(), "written later");
@@ -101,7 +101,7 @@ pub fn installing_an_empty_staging_clears_its_range(open: &impl OpenStore) {
         write_old_keys(&*engine);
         engine.clone().stage(Family::State, replaced()).unwrap().install().unwrap();
         assert!(present(&*engine).is_empty());
-        assert_neighbours(&*engine);
+        assert_keys_outside_range_unchanged(&*engine);
     }
 }
 
@@ -113,7 +113,7 @@ pub fn installed_keys_survive_reopening(open: &impl OpenStore) {
         drop(engine);
         let engine = open();
         assert_eq!(present(&*engine), contents(generation, size));
-        assert_neighbours(&*engine);
+        assert_keys_outside_range_unchanged(&*engine);
     }
 }
 

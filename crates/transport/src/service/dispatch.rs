@@ -65,8 +65,8 @@ impl Dispatcher {
         let request_id = frame.request_id;
         let refused = match self.admit(frame) {
             Ok(incoming) => match self.lane {
-                Lane::Control => self.run_at_once(incoming),
-                Lane::Data | Lane::Snapshot => self.run_in_order(incoming),
+                Lane::Control => self.run_concurrently(incoming),
+                Lane::Data | Lane::Snapshot => self.run_in_group_order(incoming),
             },
             Err(refusal) => Err(refusal),
         };
@@ -93,13 +93,13 @@ impl Dispatcher {
         })
     }
 
-    fn run_at_once(&self, incoming: Incoming) -> Result<(), PeerError> {
+    fn run_concurrently(&self, incoming: Incoming) -> Result<(), PeerError> {
         let worker = self.worker.clone();
         self.spawn(async move { worker.run(incoming).await });
         Ok(())
     }
 
-    fn run_in_order(&self, incoming: Incoming) -> Result<(), PeerError> {
+    fn run_in_group_order(&self, incoming: Incoming) -> Result<(), PeerError> {
         let group = incoming.call.group;
         let mut groups = self.groups.lock();
         if let Some(waiting) = groups.get_mut(&group) {
@@ -112,7 +112,7 @@ impl Dispatcher {
         groups.insert(group, VecDeque::from([incoming]));
         let (worker, groups) = (self.worker.clone(), self.groups.clone());
         self.spawn(async move {
-            while let Some(incoming) = next_of(&groups, group) {
+            while let Some(incoming) = next_queued_call(&groups, group) {
                 worker.run(incoming).await;
             }
         });
@@ -130,7 +130,7 @@ impl Dispatcher {
 }
 
 /// Returns a group's next queued call. If there is none, removes the group's entry to mark that its task has ended.
-fn next_of(groups: &Groups, group: GroupId) -> Option<Incoming> {
+fn next_queued_call(groups: &Groups, group: GroupId) -> Option<Incoming> {
     let mut groups = groups.lock();
     let next = groups.get_mut(&group).and_then(VecDeque::pop_front);
     if next.is_none() {

@@ -41,7 +41,7 @@ pub fn delivery(item: u64, attempt: u32) -> Delivery {
 }
 
 /// Returns a call that sends one item.
-pub fn send_of(options: ItemOptions, value: Value) -> Call {
+pub fn single_item_send_call(options: ItemOptions, value: Value) -> Call {
     Call::Send { queue: 0, values: vec![value], options: vec![options] }
 }
 
@@ -72,7 +72,7 @@ impl HistoryBuilder {
     }
 
     /// Like `then`, but within a session.
-    pub fn then_in(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
+    pub fn then_in_session(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, Some(session), call, outcome)
     }
@@ -95,11 +95,18 @@ impl HistoryBuilder {
 
     /// Appends an acknowledged send of one item.
     pub fn send(self, writer: u32, serial: u32, item: u64, revision: u64) -> HistoryBuilder {
-        self.send_with(ItemOptions::default(), writer, serial, item, revision)
+        self.send_with_options(ItemOptions::default(), writer, serial, item, revision)
     }
 
-    pub fn send_with(self, options: ItemOptions, writer: u32, serial: u32, item: u64, revision: u64) -> HistoryBuilder {
-        self.send_answered(
+    pub fn send_with_options(
+        self,
+        options: ItemOptions,
+        writer: u32,
+        serial: u32,
+        item: u64,
+        revision: u64,
+    ) -> HistoryBuilder {
+        self.send_with_answer(
             options,
             value(writer, serial),
             Answer::Sent { first_item: item, duplicates: vec![] },
@@ -109,11 +116,11 @@ impl HistoryBuilder {
 
     /// Appends a send of one item that is reported as a duplicate.
     pub fn duplicate(self, options: ItemOptions, value: Value, item: u64, revision: u64) -> HistoryBuilder {
-        self.send_answered(options, value, Answer::Sent { first_item: item, duplicates: vec![0] }, revision)
+        self.send_with_answer(options, value, Answer::Sent { first_item: item, duplicates: vec![0] }, revision)
     }
 
-    fn send_answered(self, options: ItemOptions, value: Value, answer: Answer, revision: u64) -> HistoryBuilder {
-        self.then(send_of(options, value), Outcome::Ok { revision, answer })
+    fn send_with_answer(self, options: ItemOptions, value: Value, answer: Answer, revision: u64) -> HistoryBuilder {
+        self.then(single_item_send_call(options, value), Outcome::Ok { revision, answer })
     }
 
     /// Appends a receive of one item that was sent at revision `sent`.
@@ -151,11 +158,11 @@ impl HistoryBuilder {
         revision: Option<u64>,
     ) -> HistoryBuilder {
         let asked = self.clock + 1_000;
-        self.handed_since(asked, consumer, of, delivery, sent, revision)
+        self.delivery_on_stream_opened_at(asked, consumer, of, delivery, sent, revision)
     }
 
     /// Like `handed`, but for a stream that was opened at time `asked`.
-    pub fn handed_since(
+    pub fn delivery_on_stream_opened_at(
         mut self,
         asked: u64,
         consumer: u32,
@@ -198,7 +205,7 @@ impl HistoryBuilder {
     }
 
     pub fn describe(self, text: &str, revision: u64) -> HistoryBuilder {
-        let answer = Answer::Holds { values: Values::of_text(text) };
+        let answer = Answer::Holds { values: Values::parse_from_text(text) };
         self.then(Call::DescribeDocument { document: 0 }, Outcome::Ok { revision, answer })
     }
 

@@ -19,7 +19,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let letters = &history.endings[room].dead_letters;
     let (all, settlements) = (deliveries::all(history, room), deliveries::settlements(history, room));
     let numbers = numbers(history, room, &all);
-    let mut found = tried_too_often(history, &all);
+    let mut found = check_delivery_limit(history, &all);
     let mut known = BTreeSet::new();
     for letter in letters {
         let complain = |what: String| format!("dead letter {} of {}: {what}", letter.item, letter.queue);
@@ -58,18 +58,19 @@ fn numbers(history: &History, room: usize, all: &[ObservedDelivery<'_>]) -> BTre
     numbers
 }
 
-fn most_attempts(history: &History, queue: u16) -> Option<u32> {
+fn max_attempts_of_queue(history: &History, queue: u16) -> Option<u32> {
     history.queues.get(usize::from(queue)).map(|rules| rules.max_attempts).filter(|most| *most > 0)
 }
 
 /// Returns how often an item of the queue may be delivered, or `None` if the queue has no limit.
-fn most_deliveries(history: &History, queue: u16) -> Option<u32> {
-    most_attempts(history, queue).map(|most| most.saturating_mul(DELIVERIES_PER_ATTEMPT))
+fn max_deliveries_per_item(history: &History, queue: u16) -> Option<u32> {
+    max_attempts_of_queue(history, queue).map(|most| most.saturating_mul(DELIVERIES_PER_ATTEMPT))
 }
 
-fn tried_too_often(history: &History, all: &[ObservedDelivery<'_>]) -> Vec<String> {
-    let too_often =
-        |got: &&ObservedDelivery<'_>| most_deliveries(history, got.queue).is_some_and(|most| got.attempt() > most);
+fn check_delivery_limit(history: &History, all: &[ObservedDelivery<'_>]) -> Vec<String> {
+    let too_often = |got: &&ObservedDelivery<'_>| {
+        max_deliveries_per_item(history, got.queue).is_some_and(|most| got.attempt() > most)
+    };
     let told = |got: &ObservedDelivery<'_>| {
         format!("item {}: attempt {} by {}", got.received.delivery.item, got.attempt(), got.told())
     };
@@ -92,7 +93,7 @@ fn check_origin(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value
 /// Checks that the history justifies the reason given for dead-lettering the item.
 fn reason(history: &History, letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
     let (reason, attempts) = (letter.reason, letter.attempts);
-    let most = most_attempts(history, letter.of);
+    let most = max_attempts_of_queue(history, letter.of);
     let is_right = match reason {
         DeadLetterReason::TooManyAttempts => most.is_some_and(|most| attempts >= most),
         DeadLetterReason::Rejected => said
@@ -104,7 +105,7 @@ fn reason(history: &History, letter: &DeadLetter, said: &[&Settlement<'_>]) -> V
     if !is_right {
         found.push(format!("{reason:?} after {attempts} deliveries, of which nobody knows"));
     }
-    if most_deliveries(history, letter.of).is_some_and(|most| attempts > most) {
+    if max_deliveries_per_item(history, letter.of).is_some_and(|most| attempts > most) {
         found.push(format!("{attempts} deliveries"));
     }
     found

@@ -62,7 +62,7 @@ fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)>
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{HistoryBuilder, delivery, nack, refused, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, nack, refused, single_item_send_call, unknown, value};
     use super::*;
     use crate::history::{AckResult, ItemOptions};
 
@@ -75,17 +75,17 @@ mod tests {
 
     #[test]
     fn delivery_before_the_send_delay_ends_is_a_violation() {
-        let sent = || HistoryBuilder::begin().send_with(LATER, 1, 1, 1, 1);
+        let sent = || HistoryBuilder::begin().send_with_options(LATER, 1, 1, 1, 1);
         assert!(received(sent().wait_ms(6_000), 1).is_empty());
         assert!(received(sent().wait_ms(4_000), 1).is_empty(), "within the allowance");
         assert_eq!(received(sent().wait_ms(3_000), 1).len(), 1);
         let streamed = sent().wait_ms(3_000).handed(7, value(1, 1), delivery(1, 1), 1, Some(2));
         assert_eq!(check(&streamed.end(), 0).len(), 1);
-        let unheard = || HistoryBuilder::begin().then(send_of(LATER, value(1, 1)), unknown());
+        let unheard = || HistoryBuilder::begin().then(single_item_send_call(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
         // The item is sent again 3 s after a send with unknown outcome. The first send may have created the item, so
         // its delay may count from then.
-        assert!(received(unheard().wait_ms(3_000).send_with(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
+        assert!(received(unheard().wait_ms(3_000).send_with_options(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
     }
 
     #[test]

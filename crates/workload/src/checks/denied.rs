@@ -17,7 +17,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let denied = |operation: &&Operation| match &operation.outcome {
         Outcome::Refused { reason } => {
             NEVER.contains(&reason.as_str())
-                || (reason == "QUEUE_NOT_FOUND" || reason == "DOCUMENT_NOT_FOUND") && was_there(history, operation)
+                || (reason == "QUEUE_NOT_FOUND" || reason == "DOCUMENT_NOT_FOUND")
+                    && target_was_written_before(history, operation)
         }
         _ => false,
     };
@@ -25,7 +26,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Returns true if a write to the same queue or document was acknowledged before the operation began.
-fn was_there(history: &History, asked: &Operation) -> bool {
+fn target_was_written_before(history: &History, asked: &Operation) -> bool {
     let same_place = |operation: &Operation| match (&operation.call, &asked.call) {
         (Call::Send { queue, .. }, asked) => asked.queue() == Some(*queue),
         (Call::Push { document, .. }, Call::DescribeDocument { document: wanted }) => document == wanted,

@@ -46,7 +46,7 @@ fn differences(copies: &[&DocumentCopy]) -> Vec<String> {
 
 /// Returns a violation for each acknowledged token that is missing from `copy`.
 fn lacks(history: &History, room: usize, document: u16, copy: &DocumentCopy) -> Vec<String> {
-    let values = Values::of_text(&copy.text);
+    let values = Values::parse_from_text(&copy.text);
     let pushes = history.of_room(room).filter_map(|operation| match operation.call {
         Call::Push { document: of, value } if of == document => Some((operation.revision()?, value)),
         _ => None,

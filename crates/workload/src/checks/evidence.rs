@@ -100,8 +100,8 @@ impl Demand {
                 missing.push(format!("{kind}: happened {happened} times, wanted are {wanted}"));
             }
         }
-        if tally.all_faults() < self.faults_in_all {
-            missing.push(format!("{} faults happened, wanted are {}", tally.all_faults(), self.faults_in_all));
+        if tally.total_fault_count() < self.faults_in_all {
+            missing.push(format!("{} faults happened, wanted are {}", tally.total_fault_count(), self.faults_in_all));
         }
         let without = |what: &str, room: usize| format!("room {room} was not read back: {what}");
         for room in 0..history.rooms.len() {
@@ -173,7 +173,7 @@ impl Tally {
         self.sights.get(LARGE).copied().unwrap_or_default()
     }
 
-    pub fn all_faults(&self) -> u64 {
+    pub fn total_fault_count(&self) -> u64 {
         self.faults.values().sum()
     }
 }
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn required_large_items_are_reported_when_missing() {
         let missing = |options| {
-            let history = HistoryBuilder::begin().send_with(options, 1, 1, 1, 1).end();
+            let history = HistoryBuilder::begin().send_with_options(options, 1, 1, 1, 1).end();
             let missing = Demand::new(0).large_items(1).missing(&history, &Tally::of(&history));
             missing.iter().any(|lacks| lacks.starts_with("large item"))
         };

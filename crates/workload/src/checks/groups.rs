@@ -107,7 +107,7 @@ impl Item<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{HistoryBuilder, delivery, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, single_item_send_call, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -116,7 +116,8 @@ mod tests {
 
     /// Returns a history with two items in one group, of which the first has been delivered.
     fn begun() -> HistoryBuilder {
-        let sent = HistoryBuilder::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
+        let sent =
+            HistoryBuilder::begin().send_with_options(GROUPED, 1, 1, 1, 1).send_with_options(GROUPED, 1, 2, 2, 2);
         sent.receive(value(1, 1), delivery(1, 1), 1, 3)
     }
 
@@ -151,7 +152,8 @@ mod tests {
 
     #[test]
     fn group_items_delivered_out_of_order_are_a_violation() {
-        let sent = || HistoryBuilder::begin().send_with(GROUPED, 1, 1, 1, 1).send_with(GROUPED, 1, 2, 2, 2);
+        let sent =
+            || HistoryBuilder::begin().send_with_options(GROUPED, 1, 1, 1, 1).send_with_options(GROUPED, 1, 2, 2, 2);
         let swapped = second(sent(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         let swapped = swapped.receive(value(1, 1), delivery(1, 1), 1, 5).ack(delivery(1, 1), AckResult::Acked, 6);
         assert_eq!(check(&swapped.end(), 0).len(), 2);
@@ -162,8 +164,11 @@ mod tests {
 
     #[test]
     fn item_with_unknown_send_outcome_is_ordered_by_its_number() {
-        let builder =
-            || HistoryBuilder::begin().then(send_of(GROUPED, value(1, 1)), unknown()).send_with(GROUPED, 1, 2, 2, 2);
+        let builder = || {
+            HistoryBuilder::begin()
+                .then(single_item_send_call(GROUPED, value(1, 1)), unknown())
+                .send_with_options(GROUPED, 1, 2, 2, 2)
+        };
         let fine = second(builder(), 3).ack(delivery(2, 1), AckResult::Acked, 4);
         assert_eq!(check(&fine.end(), 0), Vec::<String>::new());
         let overtaken = second(builder(), 3).receive(value(1, 1), delivery(1, 1), 1, 4);

@@ -39,7 +39,7 @@ struct Lease<'a> {
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let complaints = items(history, room).into_iter().flat_map(|((_, number), item)| {
-        let found = [item.overlaps(), item.stale_settlements(), item.early_ends()].concat();
+        let found = [item.overlaps(), item.stale_settlements(), item.find_premature_stale_replies()].concat();
         found.into_iter().map(move |what| format!("item {number}: {what}"))
     });
     complaints.collect()
@@ -160,7 +160,7 @@ impl<'a> Item<'a> {
     }
 
     /// Finds calls that were answered as stale although their lease had not expired.
-    fn early_ends(&self) -> Vec<String> {
+    fn find_premature_stale_replies(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.result == Some(AckResult::Stale)) {
             let attempt = settlement.delivery.attempt;
@@ -218,7 +218,7 @@ mod tests {
     }
 
     /// Adds a delivery through a newly opened stream of consumer 7.
-    fn by_stream(builder: HistoryBuilder, attempt: u32, revision: Option<u64>) -> HistoryBuilder {
+    fn with_stream_delivery(builder: HistoryBuilder, attempt: u32, revision: Option<u64>) -> HistoryBuilder {
         builder.handed(7, value(1, 1), delivery(1, attempt), 1, revision)
     }
 
@@ -267,22 +267,22 @@ mod tests {
     #[test]
     fn stream_may_repeat_a_delivery_only_to_the_consumer_holding_it() {
         let sent = || HistoryBuilder::begin().send(1, 1, 1, 1);
-        let twice = by_stream(by_stream(sent(), 1, Some(2)), 1, None);
+        let twice = with_stream_delivery(with_stream_delivery(sent(), 1, Some(2)), 1, None);
         assert_eq!(check(&twice.end(), 0), Vec::<String>::new());
-        let other = by_stream(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
+        let other = with_stream_delivery(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
-        assert_eq!(check(&again(by_stream(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
+        assert_eq!(check(&again(with_stream_delivery(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
         // The stream was opened at the start, but its lease (revision 6) began after a send made 10 s later (revision
         // 5). The lease is therefore still running, and an immediate redelivery is a violation.
         let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
-        let soon = again(late.handed_since(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
+        let soon = again(late.delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);
     }
 
     #[test]
     fn lease_may_end_when_its_consumer_opens_another_stream() {
         let sent = HistoryBuilder::begin().send(1, 1, 1, 1);
-        let mut history = again(by_stream(sent, 1, Some(2)), 2, 4).end();
+        let mut history = again(with_stream_delivery(sent, 1, Some(2)), 2, 4).end();
         assert_eq!(check(&history, 0).len(), 1);
         let consumption = &mut history.consumptions[0];
         consumption.streams.push(consumption.handed[0].at + 1);

@@ -14,7 +14,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let mut found = messages(history, room);
     found.extend(repetitions(history, room));
     found.extend(items(history, room));
-    found.extend(named_items(history, room));
+    found.extend(find_missed_deduplications(history, room));
     found.extend(typed(history, room));
     found
 }
@@ -63,7 +63,7 @@ fn items(history: &History, room: usize) -> Vec<String> {
 
 /// Finds sends that were not deduplicated although an earlier send with the same message id was acknowledged. The
 /// workload repeats an id soon after its first use, so the queue must still remember it.
-fn named_items(history: &History, room: usize) -> Vec<String> {
+fn find_missed_deduplications(history: &History, room: usize) -> Vec<String> {
     let mut first: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut found = Vec::new();
     for operation in history.of_room(room) {
@@ -98,7 +98,7 @@ fn typed(history: &History, room: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{HistoryBuilder, delivery, done, post, push, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, done, post, push, single_item_send_call, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -137,13 +137,16 @@ mod tests {
     #[test]
     fn two_items_for_one_message_id_are_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let once = || HistoryBuilder::begin().send_with(named, 2, 1, 1, 1);
+        let once = || HistoryBuilder::begin().send_with_options(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
-        assert_eq!(check(&once().send_with(named, 2, 1, 2, 2).end(), 0).len(), 1);
+        assert_eq!(check(&once().send_with_options(named, 2, 1, 2, 2).end(), 0).len(), 1);
         // Of two sends with one message id, the second may create the item if they overlap, or if the first has an
         // unknown outcome.
-        let doubtful =
-            || HistoryBuilder::begin().then(send_of(named, value(2, 1)), unknown()).send_with(named, 2, 1, 1, 1);
+        let doubtful = || {
+            HistoryBuilder::begin()
+                .then(single_item_send_call(named, value(2, 1)), unknown())
+                .send_with_options(named, 2, 1, 1, 1)
+        };
         assert_eq!(check(&doubtful().end(), 0), Vec::<String>::new());
         let both = doubtful().receive(value(2, 1), delivery(1, 1), 1, 2);
         let both = both.dead(value(2, 1), delivery(2, 1), DeadLetterReason::Rejected, 5);

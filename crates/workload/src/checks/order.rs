@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use crate::history::{Call, History, Operation, Outcome};
 
-pub fn real_time(history: &History, room: usize) -> Vec<String> {
+pub fn check_real_time_order(history: &History, room: usize) -> Vec<String> {
     let operations: Vec<&Operation> = history.of_room(room).collect();
     let mut answers: Vec<(u64, u64, &Operation)> = operations
         .iter()
@@ -85,15 +85,15 @@ mod tests {
     fn write_after_a_reply_must_have_a_higher_revision() {
         let good =
             HistoryBuilder::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(5)).then(post(2, 1), done(6));
-        assert!(real_time(&good.end(), 0).is_empty());
+        assert!(check_real_time_order(&good.end(), 0).is_empty());
         let lost = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(5));
-        assert_eq!(real_time(&lost.end(), 0).len(), 1);
+        assert_eq!(check_real_time_order(&lost.end(), 0).len(), 1);
     }
 
     #[test]
     fn stale_read_from_a_deposed_leader_is_a_violation() {
         let stale = HistoryBuilder::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(4));
-        assert_eq!(real_time(&stale.end(), 0).len(), 1);
+        assert_eq!(check_real_time_order(&stale.end(), 0).len(), 1);
         // A read that is concurrent with the write may miss it.
         let beside = HistoryBuilder::begin().during(10, 20, None, post(1, 1), done(5)).during(
             15,
@@ -102,14 +102,14 @@ mod tests {
             Call::GetRoom,
             done(4),
         );
-        assert!(real_time(&beside.end(), 0).is_empty());
+        assert!(check_real_time_order(&beside.end(), 0).is_empty());
     }
 
     #[test]
     fn retried_post_may_return_its_original_revision() {
         let again = Call::Post { value: value(1, 1), again: true };
         let builder = HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(2, 1), done(6)).then(again, done(5));
-        assert!(real_time(&builder.end(), 0).is_empty());
+        assert!(check_real_time_order(&builder.end(), 0).is_empty());
     }
 
     #[test]

@@ -34,7 +34,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     }
     for operation in history.of_room(room) {
         if let Some(Answer::Holds { values }) = operation.answer() {
-            found.extend(odd_values(&asked.tokens, values, operation.revision()));
+            found.extend(find_phantom_tokens(&asked.tokens, values, operation.revision()));
         }
     }
     for copy in &ending.copies {
@@ -49,7 +49,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-fn odd_values(tokens: &BTreeMap<Value, bool>, values: &Values, revision: Option<u64>) -> Vec<String> {
+fn find_phantom_tokens(tokens: &BTreeMap<Value, bool>, values: &Values, revision: Option<u64>) -> Vec<String> {
     let place = || format!("token in a document read at revision {}", revision.unwrap_or_default());
     let foreign = values.odd.iter().map(|foreign| format!("{}: {foreign:?}", place()));
     foreign.chain(values.iter().filter_map(|value| odd(tokens, Some(value), place))).collect()
@@ -87,7 +87,9 @@ impl Asked {
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{HistoryBuilder, delivery, done, post, push, refused, send_of, unknown, value};
+    use super::super::builder::{
+        HistoryBuilder, delivery, done, post, push, refused, single_item_send_call, unknown, value,
+    };
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -118,8 +120,8 @@ mod tests {
     #[test]
     fn rejected_item_is_valid_only_if_it_was_resent() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let refused = || HistoryBuilder::begin().then(send_of(named, value(3, 1)), refused("OVERLOADED"));
-        let again = refused().send_with(named, 3, 1, 1, 1).receive(value(3, 1), delivery(1, 1), 1, 2);
+        let refused = || HistoryBuilder::begin().then(single_item_send_call(named, value(3, 1)), refused("OVERLOADED"));
+        let again = refused().send_with_options(named, 3, 1, 1, 1).receive(value(3, 1), delivery(1, 1), 1, 2);
         assert_eq!(check(&again.end(), 0), Vec::<String>::new());
         assert_eq!(check(&refused().handed(7, value(3, 1), delivery(1, 1), 1, Some(2)).end(), 0).len(), 1);
         assert_eq!(

@@ -35,7 +35,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let mut items: BTreeMap<(u16, u64), Item<'_>> = BTreeMap::new();
     let mut repeated = Vec::new();
     for operation in history.of_room(room) {
-        found.extend(note_send(operation, &mut items, &mut repeated));
+        found.extend(record_sent_items(operation, &mut items, &mut repeated));
     }
     for got in deliveries::all(history, room) {
         items.entry((got.queue, got.received.delivery.item)).or_default().deliveries.push(got);
@@ -51,7 +51,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         found
             .extend(item.complaints(is_empty.contains(queue)).into_iter().map(|what| format!("item {number}: {what}")));
     }
-    found.extend(lost_repetitions(history, room, &items, &repeated, &is_empty));
+    found.extend(find_duplicates_without_original(history, room, &items, &repeated, &is_empty));
     found
 }
 
@@ -62,7 +62,7 @@ fn emptied(history: &History, room: usize) -> BTreeSet<u16> {
 
 /// Records a send's new items in `items` and its duplicates in `repeated`. Reports item numbers that were assigned
 /// twice.
-fn note_send<'a>(
+fn record_sent_items<'a>(
     operation: &'a Operation,
     items: &mut BTreeMap<(u16, u64), Item<'a>>,
     repeated: &mut Vec<(u16, Value, &'a Operation)>,
@@ -85,7 +85,7 @@ fn note_send<'a>(
 }
 
 /// Finds lost items: a send was told that its value is a duplicate, but the queue never contained that value.
-fn lost_repetitions(
+fn find_duplicates_without_original(
     history: &History,
     room: usize,
     items: &BTreeMap<(u16, u64), Item<'_>>,
@@ -157,7 +157,7 @@ impl<'a> Item<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{HistoryBuilder, delivery, send_of, unknown, value};
+    use super::super::builder::{HistoryBuilder, delivery, single_item_send_call, unknown, value};
     use super::*;
     use crate::history::{DeadLetterReason, ItemOptions};
 
@@ -218,7 +218,8 @@ mod tests {
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
         // On a stream that was opened before the ack, the same delivery is valid: it may already have been in flight.
-        let on_its_way = acked(handed(Some(2))).handed_since(1, 7, value(1, 1), delivery(1, 1), 1, None);
+        let on_its_way =
+            acked(handed(Some(2))).delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());
     }
 
@@ -247,8 +248,14 @@ mod tests {
     #[test]
     fn deduplicated_send_without_an_original_item_is_a_violation() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
-        let doubtful =
-            || HistoryBuilder::begin().then(send_of(named, value(1, 1)), unknown()).duplicate(named, value(1, 1), 1, 2);
+        let doubtful = || {
+            HistoryBuilder::begin().then(single_item_send_call(named, value(1, 1)), unknown()).duplicate(
+                named,
+                value(1, 1),
+                1,
+                2,
+            )
+        };
         let there = doubtful().receive(value(1, 1), delivery(1, 1), 1, 3).ack(delivery(1, 1), AckResult::Acked, 4);
         assert_eq!(check(&there.left(0).end(), 0), Vec::<String>::new());
         assert_eq!(check(&doubtful().left(0).end(), 0).len(), 1);

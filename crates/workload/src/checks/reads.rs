@@ -13,13 +13,18 @@ use crate::history::{AckResult, Answer, Call, History, Operation, Value, Values}
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let operations: Vec<&Operation> = history.of_room(room).collect();
     let pushes: Vec<Push> = operations.iter().filter_map(|operation| push(operation)).collect();
-    let on_queues: Vec<&Operation> = operations.iter().copied().filter(|operation| is_on_queue(operation)).collect();
+    let on_queues: Vec<&Operation> =
+        operations.iter().copied().filter(|operation| changes_queue_size(operation)).collect();
     let dead_letters = &history.endings[room].dead_letters;
     let mut found = Vec::new();
     for operation in operations {
         match (&operation.call, operation.answer()) {
             (Call::DescribeDocument { document }, Some(Answer::Holds { values })) => {
-                found.extend(document_read(operation, values, pushes.iter().filter(|push| push.document == *document)));
+                found.extend(check_document_read(
+                    operation,
+                    values,
+                    pushes.iter().filter(|push| push.document == *document),
+                ));
             }
             (Call::GetQueue { queue }, Some(Answer::Counted { size })) => {
                 let dead = dead_letters.iter().filter(|letter| letter.of == *queue).map(|letter| letter.item);
@@ -48,11 +53,11 @@ fn push(operation: &Operation) -> Option<Push> {
     }
 }
 
-fn is_on_queue(operation: &Operation) -> bool {
+fn changes_queue_size(operation: &Operation) -> bool {
     matches!(operation.call, Call::Send { .. } | Call::Ack { .. } | Call::Nack { reject: true, .. })
 }
 
-fn document_read<'a>(read: &Operation, values: &Values, pushes: impl Iterator<Item = &'a Push>) -> Vec<String> {
+fn check_document_read<'a>(read: &Operation, values: &Values, pushes: impl Iterator<Item = &'a Push>) -> Vec<String> {
     let revision = read.revision().unwrap_or_default();
     let wrong = pushes.filter(|push| (push.revision <= revision) != values.contains(push.value));
     let told_wrong = |push: &Push| {
@@ -148,7 +153,10 @@ mod tests {
     fn queue_size_excludes_duplicates_and_dead_letters() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let sent = || {
-            HistoryBuilder::begin().send_with(named, 1, 1, 1, 1).duplicate(named, value(1, 1), 1, 1).send(1, 2, 2, 2)
+            HistoryBuilder::begin()
+                .send_with_options(named, 1, 1, 1, 1)
+                .duplicate(named, value(1, 1), 1, 1)
+                .send(1, 2, 2, 2)
         };
         assert!(size(sent(), 2).is_empty());
         assert_eq!(size(sent(), 3).len(), 1);

@@ -55,13 +55,17 @@ mod tests {
         assert_eq!(check(&burst(7, 6).end(), 0).len(), 1);
         let settled = |revision| {
             let results = Outcome::Ok { revision, answer: Answer::Acked { results: vec![AckResult::Acked] } };
-            let nack =
-                HistoryBuilder::begin().then_in(1, post(1, 1), done(6)).then_in(1, nack(delivery(1, 1), None), results);
+            let nack = HistoryBuilder::begin().then_in_session(1, post(1, 1), done(6)).then_in_session(
+                1,
+                nack(delivery(1, 1), None),
+                results,
+            );
             nack.end()
         };
         assert!(check(&settled(7), 0).is_empty());
         assert_eq!(check(&settled(6), 0).len(), 1);
-        let unanswered = HistoryBuilder::begin().then_in(1, post(1, 1), unknown()).then_in(1, post(1, 2), done(3));
+        let unanswered =
+            HistoryBuilder::begin().then_in_session(1, post(1, 1), unknown()).then_in_session(1, post(1, 2), done(3));
         assert!(check(&unanswered.end(), 0).is_empty());
     }
 }

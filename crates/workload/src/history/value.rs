@@ -24,11 +24,11 @@ pub struct Value {
 impl Value {
     /// Returns a small body, whose length is derived from the value.
     pub fn body(self) -> Bytes {
-        self.body_of(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
+        self.body_with_length(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
     }
 
     /// Returns a body of exactly `bytes` bytes: a header such as `w3-17 4096 `, then padding.
-    pub fn body_of(self, bytes: usize) -> Bytes {
+    pub fn body_with_length(self, bytes: usize) -> Bytes {
         let mut body = Vec::with_capacity(bytes + size_of::<u64>());
         body.extend_from_slice(format!("{self} {bytes} ").as_bytes());
         let mut padding = self.padding(bytes);
@@ -52,11 +52,11 @@ impl Value {
     }
 
     /// Parses the value from a body. Returns `None` if any byte is missing or wrong.
-    pub fn of_body(body: &[u8]) -> Option<Value> {
+    pub fn parse_from_body(body: &[u8]) -> Option<Value> {
         let mut words = body.splitn(3, |byte| *byte == b' ').map(str::from_utf8);
         let value: Value = words.next()?.ok()?.parse().ok()?;
         let length: usize = words.next()?.ok()?.parse().ok()?;
-        (length == body.len() && value.body_of(length) == body).then_some(value)
+        (length == body.len() && value.body_with_length(length) == body).then_some(value)
     }
 
     /// Returns the text that an editor inserts into a document for this value, such as `[w3-17]`.
@@ -132,7 +132,7 @@ pub struct Values {
 
 impl Values {
     /// Collects the values of all tokens in a text.
-    pub fn of_text(text: &str) -> Values {
+    pub fn parse_from_text(text: &str) -> Values {
         let (mut values, mut odd) = (Vec::new(), Vec::new());
         for token in tokens(text) {
             match token {
@@ -177,29 +177,29 @@ mod tests {
 
     #[test]
     fn body_with_a_flipped_bit_does_not_parse() {
-        for body in [value(3, 17).body(), value(3, 17).body_of(1 << 10)] {
-            assert_eq!(Value::of_body(&body), Some(value(3, 17)));
+        for body in [value(3, 17).body(), value(3, 17).body_with_length(1 << 10)] {
+            assert_eq!(Value::parse_from_body(&body), Some(value(3, 17)));
             for index in 0..body.len() {
                 let mut flipped = body.to_vec();
                 flipped[index] ^= 1;
-                assert_eq!(Value::of_body(&flipped), None, "byte {index} of {}", body.len());
+                assert_eq!(Value::parse_from_body(&flipped), None, "byte {index} of {}", body.len());
             }
         }
-        assert_eq!(Value::of_body(b""), None);
+        assert_eq!(Value::parse_from_body(b""), None);
     }
 
     #[test]
     fn truncated_extended_or_spliced_body_does_not_parse() {
-        let body = value(3, 17).body_of(64 << 10);
-        assert_eq!((body.len(), Value::of_body(&body)), (64 << 10, Some(value(3, 17))));
+        let body = value(3, 17).body_with_length(64 << 10);
+        assert_eq!((body.len(), Value::parse_from_body(&body)), (64 << 10, Some(value(3, 17))));
         for length in [body.len() - 1, body.len() / 2, 20, 11, 5, 1] {
-            assert_eq!(Value::of_body(&body[..length]), None, "{length}");
+            assert_eq!(Value::parse_from_body(&body[..length]), None, "{length}");
         }
-        assert_eq!(Value::of_body(&[&body[..], &[0]].concat()), None);
+        assert_eq!(Value::parse_from_body(&[&body[..], &[0]].concat()), None);
         // A body whose first 100 bytes come from a body of another length must not parse, because the two have
         // different padding.
-        let other = value(3, 17).body_of(16 << 10);
-        assert_eq!(Value::of_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
+        let other = value(3, 17).body_with_length(16 << 10);
+        assert_eq!(Value::parse_from_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
     }
 
     #[test]
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn token_values_are_stored_as_serial_ranges() {
-        let values = Values::of_text("[w2-5][w1-1][w1-2][w1-4][w1-3][w2-7]");
+        let values = Values::parse_from_text("[w2-5][w1-1][w1-2][w1-4][w1-3][w2-7]");
         assert_eq!(values.runs, [(1, 1, 4), (2, 5, 5), (2, 7, 7)]);
         assert_eq!(values.iter().count(), 6);
         for (writer, serial, held) in
@@ -238,6 +238,6 @@ mod tests {
             assert_eq!(values.contains(value(writer, serial)), held, "w{writer}-{serial}");
         }
         assert!(values.odd.is_empty());
-        assert_eq!(Values::of_text("[w1-1][w1-1]oops]").odd, ["oops]", "w1-1 twice"]);
+        assert_eq!(Values::parse_from_text("[w1-1][w1-1]oops]").odd, ["oops]", "w1-1 twice"]);
     }
 }

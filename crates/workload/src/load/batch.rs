@@ -52,7 +52,7 @@ impl Batch {
 
 fn new_item(value: Value, options: &ItemOptions) -> NewItem {
     NewItem {
-        body: options.large_bytes.map_or_else(|| value.body(), |bytes| value.body_of(bytes as usize)),
+        body: options.large_bytes.map_or_else(|| value.body(), |bytes| value.body_with_length(bytes as usize)),
         priority: options.priority.into(),
         delay: (options.delay_ms > 0).then(|| Duration::from_millis(options.delay_ms).try_into().ok()).flatten(),
         group: options.group.map(|group| format!("group-{group}")).unwrap_or_default(),
@@ -151,7 +151,7 @@ mod tests {
         let mut one = batch(1);
         one.0[0].1.large_bytes = Some(16 << 10);
         let request = one.request("rooms/room", 0, String::new());
-        assert_eq!(Value::of_body(&request.items[0].body), Some(one.0[0].0));
+        assert_eq!(Value::parse_from_body(&request.items[0].body), Some(one.0[0].0));
         let Call::Send { options, .. } = one.call(0) else { panic!("a send") };
         assert_eq!(options[0].large_bytes, Some(16 << 10));
         assert!(matches!(batch(2).call(0), Call::Send { options, .. } if options.is_empty()));

@@ -45,10 +45,10 @@ pub async fn consume(mut actor: Actor) {
                     _ => deliveries.push(delivery),
                 }
             }
-            let mut lost =
-                !deliveries.is_empty() && !ack(&actor, Some(&attached), DEFAULT_QUEUE, deliveries).await.is_known();
+            let mut lost = !deliveries.is_empty()
+                && !ack(&actor, Some(&attached), DEFAULT_QUEUE, deliveries).await.has_known_outcome();
             if let Some((_, delivery)) = late.pop_front_if(|(due, _)| *due <= Instant::now()) {
-                lost |= !ack(&actor, Some(&attached), DEFAULT_QUEUE, vec![delivery]).await.is_known();
+                lost |= !ack(&actor, Some(&attached), DEFAULT_QUEUE, vec![delivery]).await.has_known_outcome();
             }
             if lost || actor.dice.roll(100) < LEAVING {
                 break;
@@ -59,7 +59,7 @@ pub async fn consume(mut actor: Actor) {
 }
 
 /// Consumes from the queue whose items have options.
-pub async fn consume_rich(mut actor: Actor) {
+pub async fn consume_options_queue(mut actor: Actor) {
     let mut actions = DeliveryActions::default();
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {
@@ -94,15 +94,15 @@ pub fn receive_request(room: &str, queue: u16, most: u32, wait: Duration, lease:
 
 /// Converts a receive response to its history record: the revision and the deliveries.
 pub fn received(response: &ReceiveItemsResponse) -> (u64, Answer) {
-    let deliveries = response.deliveries.iter().map(received_one).collect();
+    let deliveries = response.deliveries.iter().map(delivery_record).collect();
     (response.revision, Answer::Received { deliveries })
 }
 
 /// Converts one delivery to its history record.
-pub fn received_one(delivered: &Delivered) -> Received {
+pub fn delivery_record(delivered: &Delivered) -> Received {
     Received {
         delivery: delivery(delivered),
-        value: Value::of_body(&delivered.body),
+        value: Value::parse_from_body(&delivered.body),
         sent_revision: delivered.revision,
     }
 }

@@ -80,21 +80,21 @@ impl DeliveryActions {
         }
         let mut is_known = true;
         if !acked.is_empty() {
-            is_known &= ack(actor, attached, OPTIONS_QUEUE, acked).await.is_known();
+            is_known &= ack(actor, attached, OPTIONS_QUEUE, acked).await.has_known_outcome();
         }
         let nacked = std::mem::take(&mut self.nacked);
         if !nacked.is_empty() {
             let delay = (actor.dice.roll(2) == 0).then(|| actor.dice.time(DELAY));
-            is_known &= nack(actor, attached, nacked, delay, false).await.is_known();
+            is_known &= nack(actor, attached, nacked, delay, false).await.has_known_outcome();
         }
         let rejected = std::mem::take(&mut self.rejected);
         if !rejected.is_empty() {
-            is_known &= nack(actor, attached, rejected, None, true).await.is_known();
+            is_known &= nack(actor, attached, rejected, None, true).await.has_known_outcome();
         }
         let extended = std::mem::take(&mut self.extended);
         if !extended.is_empty() {
             extended.iter().for_each(|delivery| self.acknowledge_after(actor.dice.time(ACKED_WITHIN), *delivery));
-            is_known &= extend(actor, attached, extended, EXTENSION).await.is_known();
+            is_known &= extend(actor, attached, extended, EXTENSION).await.has_known_outcome();
         }
         is_known
     }

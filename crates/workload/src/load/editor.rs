@@ -38,9 +38,9 @@ pub async fn edit(mut actor: Actor) {
             if actor.dice.roll(100) < CATCHING_UP {
                 hand.catch_up(&actor).await;
             }
-            let known = hand.type_one(&mut actor, &attached).await;
+            let known = hand.insert_and_push_token(&mut actor, &attached).await;
             if !known {
-                hand.begin_again(&actor);
+                hand.restart_with_new_client_id(&actor);
                 break;
             }
             if actor.dice.roll(100) < LEAVING {
@@ -57,12 +57,12 @@ impl DocumentEditor {
         DocumentEditor { document, writer, serial: 0, replica: Replica::new(YjsClient(u64::from(writer))) }
     }
 
-    fn begin_again(&mut self, actor: &Actor) {
+    fn restart_with_new_client_id(&mut self, actor: &Actor) {
         *self = DocumentEditor::new(actor, self.document);
     }
 
     /// Inserts one text token into the local document and pushes the update. Returns true if the push was acknowledged.
-    async fn type_one(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
+    async fn insert_and_push_token(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
         self.serial += 1;
         let value = Value { writer: self.writer, serial: self.serial };
         let Some(update) = self.edit(actor, value) else { return false };
@@ -98,7 +98,7 @@ impl DocumentEditor {
         if let Ok(Some(updates)) = missing
             && updates.iter().any(|update| self.replica.apply(update).is_err())
         {
-            self.begin_again(actor);
+            self.restart_with_new_client_id(actor);
         }
     }
 }

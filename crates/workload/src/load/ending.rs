@@ -27,7 +27,7 @@ use super::reply::CallResult;
 use super::{DOCUMENTS, document_name, queue_name};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
-use crate::news::described_text;
+use crate::news::root_text_from_json;
 use crate::patience::eventually;
 
 /// Time limit for draining a queue after all faults are healed, including the wait for outstanding leases to expire.
@@ -90,10 +90,10 @@ pub async fn drain(
     let mut left = Vec::new();
     for queue in queues {
         let until = Instant::now() + DRAIN_WITHIN;
-        let mut size = size_of(client, name, queue).await?;
+        let mut size = read_queue_size(client, name, queue).await?;
         while size > 0 && Instant::now() < until {
-            empty_once(&actor, queue).await;
-            size = size_of(client, name, queue).await?;
+            receive_and_ack_one_batch(&actor, queue).await;
+            size = read_queue_size(client, name, queue).await?;
         }
         left.push(size);
     }
@@ -108,7 +108,7 @@ async fn all_dead_letters(client: &Client, room: &str) -> Result<Vec<DeadLetter>
     Ok(all)
 }
 
-async fn empty_once(actor: &Actor, queue: u16) {
+async fn receive_and_ack_one_batch(actor: &Actor, queue: u16) {
     let request = receive_request(&actor.name, queue, DRAIN_ITEMS, WAIT, LEASE);
     let call = Call::Receive { queue, lease_ms: LEASE.as_millis() as u64 };
     let CallResult::Done(response) = actor.ask(None, call, || actor.client.receive_items(request), received).await
@@ -123,7 +123,7 @@ async fn empty_once(actor: &Actor, queue: u16) {
     }
 }
 
-async fn size_of(client: &Client, room: &str, queue: u16) -> Result<u64> {
+async fn read_queue_size(client: &Client, room: &str, queue: u16) -> Result<u64> {
     let name = queue_name(room, queue);
     eventually("a queue's size", || async {
         let answer = client.get_queue(GetQueueRequest { name: name.clone(), ..Default::default() }).await;
@@ -171,6 +171,6 @@ async fn read_room(
 
 async fn described(client: &Client, room: &str, document: u16) -> Result<DocumentCopy> {
     let request = DescribeDocumentRequest { name: document_name(room, document), ..Default::default() };
-    let text = described_text(&client.describe_document(request).await?.json)?;
+    let text = root_text_from_json(&client.describe_document(request).await?.json)?;
     Ok(DocumentCopy { document, reader: "described".to_owned(), text, clocks: None })
 }

@@ -87,13 +87,13 @@ impl ExpiryCounter {
         self.leases.load(Ordering::Relaxed)
     }
 
-    fn is_enough(&self) -> bool {
+    fn reached_wanted_expiries(&self) -> bool {
         self.leases() >= self.wanted
     }
 
     /// Waits until the wanted number of leases has expired. Supports only one waiter.
     pub async fn enough(&self) {
-        while !self.is_enough() {
+        while !self.reached_wanted_expiries() {
             self.enough.notified().await;
         }
     }
@@ -122,7 +122,7 @@ impl Expiries {
             for _ in 0..IDLE {
                 workload.actors.spawn(take(actor(&workload), ended.clone()));
             }
-            workload.actors.spawn(take_and_be_late(actor(&workload), ended.clone()));
+            workload.actors.spawn(receive_and_ack_late(actor(&workload), ended.clone()));
         }
         Ok(Expiries { workload, ended })
     }
@@ -197,9 +197,9 @@ async fn fill(mut actor: Actor, items: u32) {
 /// Receives ready items through a session and never acks them.
 async fn take(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut receives = 0;
-    while !ended.is_enough() {
+    while !ended.reached_wanted_expiries() {
         let Some(attached) = actor.attach().await else { return };
-        while !ended.is_enough() && actor.turn().await {
+        while !ended.reached_wanted_expiries() && actor.turn().await {
             receives += 1;
             let (request, call) = receive(&actor, receives, RECEIVE_ITEMS);
             let send = || attached.session.receive_items(request);
@@ -212,7 +212,7 @@ async fn take(mut actor: Actor, ended: Arc<ExpiryCounter>) {
 }
 
 /// Receives a few items at a time and acks them after their leases have expired.
-async fn take_and_be_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
+async fn receive_and_ack_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut late: VecDeque<(Instant, Vec<Delivery>)> = VecDeque::new();
     let mut receives = 0;
     while actor.turn().await {
@@ -221,7 +221,7 @@ async fn take_and_be_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
             // history.
             let _ = ack(&actor, None, DEFAULT_QUEUE, deliveries).await;
         }
-        if ended.is_enough() {
+        if ended.reached_wanted_expiries() {
             continue;
         }
         receives += 1;
@@ -263,8 +263,8 @@ mod tests {
         for (room, item, attempt) in [(0, 1, 1), (0, 1, 3), (0, 1, 2), (1, 1, 2), (0, 2, 1)] {
             ended.note(room, Delivery { item, attempt });
         }
-        assert_eq!((ended.leases(), ended.is_enough()), (3, false));
+        assert_eq!((ended.leases(), ended.reached_wanted_expiries()), (3, false));
         ended.note(0, Delivery { item: 2, attempt: 2 });
-        assert!(ended.is_enough());
+        assert!(ended.reached_wanted_expiries());
     }
 }

@@ -49,7 +49,7 @@ pub async fn follow_in_session(mut actor: Actor) -> Transcript {
         let subscribe = Subscribe { resource, after_revision, ..Default::default() };
         match attached.session.subscribe(subscribe).await {
             Ok(mut subscription) => listen(&mut actor, &mut subscription, &mut transcript).await,
-            Err(error) => transcript.note_refusal(&error),
+            Err(error) => transcript.record_lost_revision_error(&error),
         }
         attached.close().await;
     }
@@ -90,7 +90,7 @@ impl Transcript {
         match client.follow_messages(request).await {
             Ok(stream) => Ok(stream.reconnecting(RECONNECT_FOR)),
             Err(error) => {
-                self.note_refusal(&error);
+                self.record_lost_revision_error(&error);
                 Err(error)
             }
         }
@@ -101,7 +101,7 @@ impl Transcript {
         let update = match told {
             None => return false,
             Some(Err(error)) => {
-                self.note_refusal(&error);
+                self.record_lost_revision_error(&error);
                 return false;
             }
             Some(Ok(update)) => update,
@@ -110,7 +110,7 @@ impl Transcript {
             UpdateKind::Events(batch) => match batch.events() {
                 Ok(events) => self.heard.extend(events.into_iter().filter_map(|event| match event.kind {
                     Some(Kind::Message(message)) => {
-                        Some(LoggedMessage { revision: event.revision, value: Value::of_body(&message.body) })
+                        Some(LoggedMessage { revision: event.revision, value: Value::parse_from_body(&message.body) })
                     }
                     _ => None,
                 })),
@@ -124,7 +124,7 @@ impl Transcript {
     }
 
     /// Records the error as an interruption if it means that the server has lost a revision that it sent earlier.
-    fn note_refusal(&mut self, error: &ClientError) {
+    fn record_lost_revision_error(&mut self, error: &ClientError) {
         let code = error.code;
         if [tonic::Code::OutOfRange, tonic::Code::NotFound, tonic::Code::DataLoss].contains(&code) {
             self.breaks.push(format!("after {}: {error}", self.complete_to));

@@ -40,7 +40,7 @@ pub fn name(queue: u16) -> String {
 }
 
 /// Creates a room's configured queue, with few attempts and a short backoff.
-pub async fn make_rich(client: &Client, room: &str) -> Result<()> {
+pub async fn create_options_queue(client: &Client, room: &str) -> Result<()> {
     let settings = QueueSettings {
         max_attempts: Some(RICH_ATTEMPTS),
         backoff: RICH_BACKOFF.try_into().ok(),
@@ -103,7 +103,7 @@ fn letter(of: u16, item: QueueItem) -> Option<DeadLetter> {
         };
         (failed.attempt, kind)
     });
-    let (failures, value) = (failures.collect(), Value::of_body(&content.body));
+    let (failures, value) = (failures.collect(), Value::parse_from_body(&content.body));
     let Letter { queue, item: number, attempts, .. } = letter;
     Some(DeadLetter { of, queue, item: number, value, reason, attempts, failures, revision: item.revision })
 }

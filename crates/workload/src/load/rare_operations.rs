@@ -189,7 +189,7 @@ impl Actor {
             Ok(Ok(answer)) => says(answer),
             Ok(Err(error)) => refusal(error),
         };
-        self.recorder.answer_rare(open, told);
+        self.recorder.record_rare_outcome(open, told);
         answer.ok().and_then(Result::ok)
     }
 }

@@ -9,7 +9,7 @@ use super::actor::Actor;
 use super::queues::QUEUES;
 use super::{DOCUMENTS, document_name, queue_name};
 use crate::history::{Answer, Call, Values};
-use crate::news::described_text;
+use crate::news::root_text_from_json;
 
 pub async fn read(mut actor: Actor) {
     while actor.turn().await {
@@ -55,9 +55,9 @@ pub fn counted(read: &GetQueueResponse) -> (u64, Answer) {
 /// Converts a document read to its history record. If the text cannot be extracted, the error message is recorded in
 /// its place, and the checker reports it as invalid content.
 fn holds(read: &DescribeDocumentResponse) -> (u64, Answer) {
-    let values = match described_text(&read.json) {
-        Ok(text) => Values::of_text(&text),
-        Err(error) => Values::of_text(&format!("{error:#}")),
+    let values = match root_text_from_json(&read.json) {
+        Ok(text) => Values::parse_from_text(&text),
+        Err(error) => Values::parse_from_text(&format!("{error:#}")),
     };
     (read.revision, Answer::Holds { values })
 }

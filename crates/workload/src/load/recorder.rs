@@ -119,7 +119,7 @@ impl Recorder {
     }
 
     /// Records the outcome of one of the less frequent operations.
-    pub fn answer_rare(&self, open: Open, told: RareOutcome) {
+    pub fn record_rare_outcome(&self, open: Open, told: RareOutcome) {
         let mut history = self.lock();
         let now = self.now();
         let rare_call = &mut history.rare_operations[open.0];
@@ -135,7 +135,7 @@ impl Recorder {
     }
 
     /// Returns the number of acknowledged writes to all rooms.
-    pub fn all_writes(&self) -> usize {
+    pub fn acknowledged_writes_in_all_rooms(&self) -> usize {
         let history = self.lock();
         history.operations.iter().filter(|operation| operation.is_write() && operation.revision().is_some()).count()
     }

@@ -17,7 +17,7 @@ pub enum CallResult<T> {
 }
 
 impl<T> CallResult<T> {
-    pub fn is_known(&self) -> bool {
+    pub fn has_known_outcome(&self) -> bool {
         !matches!(self, CallResult::Unknown)
     }
 }

@@ -53,7 +53,7 @@ pub async fn send(mut actor: Actor) {
 
 /// Sends maximum-size items, one call at a time. The data is meant to make the hosts flush their memtables to SST
 /// files.
-pub async fn send_much(actor: Actor, calls: u32) {
+pub async fn send_max_size_items(actor: Actor, calls: u32) {
     let writer = actor.recorder.next_writer();
     for call in 0..calls {
         if *actor.stopped.borrow() {

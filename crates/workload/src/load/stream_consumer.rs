@@ -9,7 +9,7 @@ use conclave_proto::v1::event::Kind;
 use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
-use super::consumer::{LEASE, delivery, received_one};
+use super::consumer::{LEASE, delivery, delivery_record};
 use super::delivery_actions::DeliveryActions;
 use super::queue_name;
 use super::queues::OPTIONS_QUEUE;
@@ -78,7 +78,7 @@ fn take(
     let Ok(events) = batch.events() else { return false };
     for event in events {
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
-        let (at, received) = (actor.recorder.now(), received_one(&delivered));
+        let (at, received) = (actor.recorder.now(), delivery_record(&delivered));
         let revision = (event.revision > 0).then_some(event.revision);
         actor.recorder.hand(consuming, StreamDelivery { asked, at, revision, received });
         actions.decide(actor, delivery(&delivered));

@@ -82,7 +82,7 @@ impl Graph {
                 }
                 came_from.insert(next.clone(), name.clone());
                 if next == to {
-                    return Some(walk_back(&came_from, from, to));
+                    return Some(reconstruct_path(&came_from, from, to));
                 }
                 queue.push_back(next.clone());
             }
@@ -101,7 +101,7 @@ impl Kind {
     }
 }
 
-fn walk_back(came_from: &BTreeMap<String, String>, from: &str, to: &str) -> Vec<String> {
+fn reconstruct_path(came_from: &BTreeMap<String, String>, from: &str, to: &str) -> Vec<String> {
     let mut path = vec![to.to_owned()];
     while let Some(previous) = path.last().filter(|last| *last != from).and_then(|last| came_from.get(last)) {
         path.push(previous.clone());

@@ -31,10 +31,10 @@ const HOUSE_WORDS: [(&[&str], &str); 17] = [
 
 /// Returns the two hints, one line each.
 pub fn hints(sources: &[Source]) -> [String; 2] {
-    [question_words(sources), house_words(sources)]
+    [question_word_hint(sources), jargon_hint(sources)]
 }
 
-fn question_words(sources: &[Source]) -> String {
+fn question_word_hint(sources: &[Source]) -> String {
     let comments: Vec<_> = sources.iter().flat_map(Source::passages).filter(|found| found.is_doc_comment).collect();
     let first_words = comments.iter().filter_map(|comment| comment.text.split([' ', ',', ':']).next());
     let questions = first_words.filter(|word| QUESTION_WORDS.contains(word)).count();
@@ -43,7 +43,7 @@ fn question_words(sources: &[Source]) -> String {
 }
 
 /// Counts the remaining uses of project jargon. Searches whole files, so identifiers and string literals count too.
-fn house_words(sources: &[Source]) -> String {
+fn jargon_hint(sources: &[Source]) -> String {
     let mut found: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for source in sources.iter().filter(|source| source.path != file!()) {
         let words = words(&source.text);

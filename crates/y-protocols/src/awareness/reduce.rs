@@ -28,7 +28,7 @@ fn without_largest(mut state: Value, max: usize) -> Value {
         excess = excess.saturating_sub(size);
         smallest_left_out = size;
     }
-    keep_smaller(&mut state, smallest_left_out);
+    remove_fields_at_or_above_size(&mut state, smallest_left_out);
     state
 }
 
@@ -37,18 +37,18 @@ fn measure(state: &Value, sizes: &mut Vec<usize>) {
     for (name, value) in fields {
         match value {
             Value::Object(_) => measure(value, sizes),
-            _ => sizes.push(bytes_of(name, value)),
+            _ => sizes.push(json_field_size(name, value)),
         }
     }
 }
 
-fn keep_smaller(state: &mut Value, limit: usize) {
+fn remove_fields_at_or_above_size(state: &mut Value, limit: usize) {
     let Value::Object(fields) = state else { return };
-    fields.retain(|name, value| value.is_object() || bytes_of(name, value) < limit);
-    fields.values_mut().for_each(|value| keep_smaller(value, limit));
+    fields.retain(|name, value| value.is_object() || json_field_size(name, value) < limit);
+    fields.values_mut().for_each(|value| remove_fields_at_or_above_size(value, limit));
 }
 
-fn bytes_of(name: &str, value: &Value) -> usize {
+fn json_field_size(name: &str, value: &Value) -> usize {
     name.len() + value.to_string().len()
 }
 

@@ -1,7 +1,7 @@
 //! Prepares the room's updates for the editor: reassembles their parts, merges small updates and splits large ones.
 
 use bytes::Bytes;
-use conclave_document::{gather, is_redundant_update, split_around};
+use conclave_document::{gather, is_redundant_update, split_allowing_large_elements};
 use conclave_proto::v1::DocumentUpdate;
 use conclave_types::limits::UPDATE_PART_BYTES;
 
@@ -83,11 +83,11 @@ fn pieces(update: Bytes) -> Vec<Bytes> {
         return vec![update];
     }
     // Splitting fails for a document with more than a million blocks, which is then sent whole.
-    split_around(&update, PIECE_BYTES).unwrap_or_else(|_| vec![update])
+    split_allowing_large_elements(&update, PIECE_BYTES).unwrap_or_else(|_| vec![update])
 }
 
 impl Kept {
-    pub fn has_all_of(&self, answer: &[u8]) -> bool {
+    pub fn already_contain(&self, answer: &[u8]) -> bool {
         // Treat a malformed answer as new, so that validation reports the error later.
         is_redundant_update(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)
     }

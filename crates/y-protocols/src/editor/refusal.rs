@@ -27,7 +27,7 @@ impl Refusal {
 
     /// Records that the editor has deleted something. That may have removed the cause of the rejection, so a retry may
     /// succeed.
-    pub fn may_be_over(&mut self) {
+    pub fn note_retry_may_succeed(&mut self) {
         self.may_be_over = true;
     }
 
@@ -45,7 +45,7 @@ impl Refusal {
 
     /// Returns true if the rejected updates should be requested again now. If so, records that this ping interval's
     /// retry is used.
-    pub fn take_turn(&mut self) -> bool {
+    pub fn take_retry_if_due(&mut self) -> bool {
         let is_due = self.may_be_over && !self.was_asked;
         if is_due {
             (self.may_be_over, self.was_asked) = (false, true);

@@ -32,7 +32,7 @@ impl Editor {
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
-            Some(told) => told.has_all_of(&update),
+            Some(told) => told.already_contain(&update),
             // The updates sent to the editor were not kept, so there is nothing to compare with. If a read-only
             // editor's step 2 has only deletions, assume that it received them from the room.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
@@ -126,7 +126,7 @@ impl Editor {
         }
     }
 
-    pub(super) fn settle_push(&mut self, settled: Option<Settled>, out: &mut Outputs) {
+    pub(super) fn handle_push_outcome(&mut self, settled: Option<Settled>, out: &mut Outputs) {
         let Some(Settled { origin, deletes, refusal }) = settled else { return };
         let reason = refusal.as_ref().and_then(reason_of_frame);
         match (refusal, reason, &self.refused) {
@@ -161,7 +161,7 @@ impl Editor {
         // A new deletion may have removed the cause of an earlier rejection, so retry the rejected updates. Deletions
         // in a sync step 2 do not count, because it always repeats the whole delete set.
         if deletes && !origin.is_answer {
-            self.refused.iter_mut().for_each(Refusal::may_be_over);
+            self.refused.iter_mut().for_each(Refusal::note_retry_may_succeed);
             self.retry_refused(out);
         }
     }

@@ -1,7 +1,7 @@
 mod saving;
 
 use conclave_proto::events::EventBatch;
-use conclave_proto::status::{ApiError, frame_status};
+use conclave_proto::status::{ApiError, to_session_frame_status};
 
 use super::*;
 use crate::awareness;
@@ -31,7 +31,7 @@ fn hocuspocus() -> Dialect {
 }
 
 /// Builds the message that reports to an editor why a change was not saved.
-fn not_saved(dialect: &Dialect, reason: &str) -> Vec<u8> {
+fn not_saved_message(dialect: &Dialect, reason: &str) -> Vec<u8> {
     match dialect {
         Dialect::YWebsocket => dialect.denied(reason),
         Dialect::Hocuspocus { .. } => {
@@ -57,15 +57,15 @@ impl Harness {
     }
 
     fn refuse(&mut self, sequence: u64, error: ApiError) -> &mut Self {
-        self.answer(sequence, Response::Status(frame_status(&error.into())))
+        self.answer(sequence, Response::Status(to_session_frame_status(&error.into())))
     }
 
     fn live(&mut self) -> &mut Self {
-        self.live_with(&[0])
+        self.deliver_live_frame(&[0])
     }
 
     /// Delivers the room's `Live` frame with this state vector.
-    fn live_with(&mut self, vector: &'static [u8]) -> &mut Self {
+    fn deliver_live_frame(&mut self, vector: &'static [u8]) -> &mut Self {
         let body = Some(Response::Live(Live { revision: 1, state_vector: Bytes::from_static(vector) }));
         self.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() })
     }
@@ -208,7 +208,7 @@ fn read_only_editor_is_notified_and_its_updates_are_rejected() {
     harness.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, 1]));
     assert_eq!(harness.told(), [hocuspocus().sync_status(true).unwrap()], "deletions that are known already");
     let refused = hocuspocus().sync_status(false).unwrap();
-    let reason = not_saved(&hocuspocus(), "the token allows to read the document, not to edit it");
+    let reason = not_saved_message(&hocuspocus(), "the token allows to read the document, not to edit it");
     harness.hear(Message::Update(&FIRST));
     assert_eq!(harness.told(), [reason, refused.clone()], "the token is good");
     harness.hear(Message::Update(&SECOND));
@@ -220,7 +220,10 @@ fn read_only_editor_is_notified_and_its_updates_are_rejected() {
 fn sync_step_2_with_only_known_deletions_is_not_pushed() {
     for (deleted, pushed) in [(1, 0), (3, 1)] {
         let mut harness = opened(hocuspocus(), false);
-        harness.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live_with(&[1, 1, 3]);
+        harness
+            .hear(Message::SyncStep1(&[0]))
+            .event(update(&[0, 1, 1, 1, 0, 2], 0, false))
+            .deliver_live_frame(&[1, 1, 3]);
         harness.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, deleted]));
         assert_eq!(harness.pushes().len(), pushed, "{deleted} deleted");
     }
@@ -235,7 +238,7 @@ fn deleting_a_document_closes_the_editor_but_renaming_does_not() {
     harness.hear(Message::Update(&FIRST));
     let frames = harness.frames();
     assert!(matches!(&frames[..], [(_, Request::PushUpdate(push))] if push.name == "rooms/r/documents/e"));
-    let status = frame_status(&ApiError::document_not_found("e").into());
+    let status = to_session_frame_status(&ApiError::document_not_found("e").into());
     let body = Some(Response::Status(status));
     harness.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() });
     assert_eq!(harness.out.close.as_ref().map(|close| close.code), Some(Close::NOT_FOUND));

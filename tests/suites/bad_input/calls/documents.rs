@@ -12,7 +12,8 @@ use tonic::Code;
 
 use super::{Call, call};
 use crate::expected::{
-    ahead, all_too_large, bad_name, invalid, need_sync, no_document, no_update, other_room, refused, too_large,
+    ahead, bad_name, invalid, invalid_yjs_update, need_sync_error, no_document, other_room_error, refused,
+    request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -66,9 +67,10 @@ pub fn awareness(name: &str, payload: Bytes) -> SendAwarenessRequest {
 
 /// Returns calls with updates and state vectors that would harm the code that decodes them.
 pub fn attacks() -> Vec<Call> {
-    let pushed = |(name, update): (&'static str, Bytes)| call(name, PUSH, push(DOCUMENT, update), no_update("update"));
+    let pushed =
+        |(name, update): (&'static str, Bytes)| call(name, PUSH, push(DOCUMENT, update), invalid_yjs_update("update"));
     let asked = |(name, state_vector): (&'static str, Bytes)| {
-        call(name, OPEN, OpenDocumentRequest { state_vector, ..open(DOCUMENT) }, no_update("state_vector"))
+        call(name, OPEN, OpenDocumentRequest { state_vector, ..open(DOCUMENT) }, invalid_yjs_update("state_vector"))
     };
     let over = push(DOCUMENT, vec![0; MAX_UPDATE_BYTES + 1].into());
     let huge = push(DOCUMENT, vec![0; MAX_UNARY_BYTES].into());
@@ -77,8 +79,8 @@ pub fn attacks() -> Vec<Call> {
     all.extend(updates::refused_vectors().into_iter().map(asked));
     all.extend([
         call("an update over 3 MiB", PUSH, over, too_large("update", MAX_UPDATE_BYTES, MAX_UPDATE_BYTES + 1)),
-        call("an update over 4 MiB", PUSH, huge, all_too_large("request", MAX_UNARY_BYTES, huge_bytes)),
-        call("an update whose parent is missing", PUSH, push(DOCUMENT, updates::orphan(77, 3)), need_sync()),
+        call("an update over 4 MiB", PUSH, huge, request_too_large("request", MAX_UNARY_BYTES, huge_bytes)),
+        call("an update whose parent is missing", PUSH, push(DOCUMENT, updates::orphan(77, 3)), need_sync_error()),
     ]);
     all
 }
@@ -145,7 +147,7 @@ pub fn missing() -> Vec<Call> {
         call("a missing document to delete", DELETE_DOCUMENT, delete(MISSING), no_document()),
         call("awareness in a missing document", SEND_AWARENESS, awareness(MISSING, Bytes::new()), no_document()),
         call("a renaming onto another document", RENAME, rename(DOCUMENT, "rooms/here/documents/other"), exists()),
-        call("a renaming into another room", RENAME, rename(DOCUMENT, there), other_room()),
+        call("a renaming into another room", RENAME, rename(DOCUMENT, there), other_room_error()),
         call("a push in an unknown room", PUSH, push(nowhere, letter()), no_room()),
         call("a document of an unknown room to open", OPEN, open(nowhere), no_room()),
         call("a document of an unknown room to describe", DESCRIBE, describe(nowhere), no_room()),
@@ -153,12 +155,17 @@ pub fn missing() -> Vec<Call> {
         call("a renaming in an unknown room", RENAME, rename(nowhere, nowhere), no_room()),
         call("a deletion in an unknown room", DELETE_DOCUMENT, delete(nowhere), no_room()),
         call("awareness in an unknown room", SEND_AWARENESS, awareness(nowhere, Bytes::new()), no_room()),
-        call("a document that only another room has", DESCRIBE, describe(&there_of(OTHER_ROOM)), no_document()),
+        call(
+            "a document that only another room has",
+            DESCRIBE,
+            describe(&document_path_in_room(OTHER_ROOM)),
+            no_document(),
+        ),
     ]
 }
 
 /// The path of [`DOCUMENT`] in another room.
-fn there_of(room: &str) -> String {
+fn document_path_in_room(room: &str) -> String {
     DOCUMENT.replacen(ROOM, room, 1)
 }
 

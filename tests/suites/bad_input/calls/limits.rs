@@ -17,7 +17,7 @@ use prost_types::{Duration, FieldMask};
 use tonic::Code;
 
 use super::{ACK, CREATE, Call, DELETE, LIST, LIST_QUEUES, RECEIVE, SEND, UPDATE, ack, call, create, send, update};
-use crate::expected::{all_too_large, invalid, refused, too_large};
+use crate::expected::{invalid, refused, request_too_large, too_large};
 use crate::place::{QUEUE, ROOM};
 
 pub fn sizes() -> Vec<Call> {
@@ -35,7 +35,7 @@ pub fn sizes() -> Vec<Call> {
     let content_type = NewItem { content_type: "t".repeat(129), ..Default::default() };
     let (batch, value, key) = (MAX_BATCH_ITEMS, MAX_LABEL_VALUE_BYTES, MAX_LABEL_KEY_BYTES);
     vec![
-        call("a request over 4 MiB", SEND, huge, all_too_large("request", MAX_UNARY_BYTES, huge_bytes)),
+        call("a request over 4 MiB", SEND, huge, request_too_large("request", MAX_UNARY_BYTES, huge_bytes)),
         call(
             "an item over 256 KiB",
             SEND,

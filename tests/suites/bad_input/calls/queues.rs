@@ -60,7 +60,7 @@ pub fn table() -> Vec<Call> {
         bytes(name, method, vec![request], expected)
     };
     let mut all: Vec<Call> = mistakes().into_iter().map(call_of).collect();
-    all.extend(only_by_call());
+    all.extend(invalid_calls_without_frame_form());
     all
 }
 
@@ -71,7 +71,7 @@ pub fn mistakes() -> Vec<Mistake> {
     all.extend(json());
     all.extend(settling());
     all.extend(settings());
-    all.extend(whole_queues());
+    all.extend(invalid_queue_management_requests());
     all
 }
 
@@ -97,7 +97,7 @@ pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
     rows.into()
 }
 
-pub fn call_of_gated((name, scope, body): (&'static str, &'static str, Body)) -> Call {
+pub fn call_expecting_missing_scope((name, scope, body): (&'static str, &'static str, Body)) -> Call {
     let (method, request) = unary(body);
     bytes(name, method, vec![request], needs(scope))
 }
@@ -189,7 +189,7 @@ fn items() -> Vec<Mistake> {
             too_large("items[0].message_id", 128, 129),
         ),
     ];
-    all.extend(too_long(366 * DAY).flat_map(|(name, duration)| {
+    all.extend(out_of_range_durations(366 * DAY).flat_map(|(name, duration)| {
         let duration = Some(duration);
         [
             field(name, NewItem { delay: duration, ..item() }, "delay"),
@@ -246,9 +246,9 @@ fn settling() -> Vec<Mistake> {
         ("nothing to cancel", cancel(QUEUE, 0), invalid("items")),
         ("129 to cancel", cancel(QUEUE, batch + 1), too_large("items", batch, batch + 1)),
     ];
-    all.extend(too_long(366 * DAY).map(|(name, delay)| (name, delayed(delay), invalid("delay"))));
-    all.extend(too_long(DAY / 2).map(|(name, lease)| (name, leased(lease), invalid("lease"))));
-    all.extend(too_long(60).map(|(name, wait)| {
+    all.extend(out_of_range_durations(366 * DAY).map(|(name, delay)| (name, delayed(delay), invalid("delay"))));
+    all.extend(out_of_range_durations(DAY / 2).map(|(name, lease)| (name, leased(lease), invalid("lease"))));
+    all.extend(out_of_range_durations(60).map(|(name, wait)| {
         let request = ReceiveItemsRequest { wait: Some(wait), ..receive(QUEUE) };
         (name, Body::ReceiveItems(request), invalid("wait"))
     }));
@@ -267,7 +267,7 @@ fn settings() -> Vec<Mistake> {
     ];
     let mut told: Vec<(&'static str, QueueSettings, Expected)> = Vec::new();
     for (longest, field, set) in durations {
-        for (name, value) in too_long(longest) {
+        for (name, value) in out_of_range_durations(longest) {
             let mut settings = QueueSettings::default();
             set(&mut settings, value);
             told.push((name, settings, invalid(&format!("settings.{field}"))));
@@ -324,7 +324,7 @@ fn settings() -> Vec<Mistake> {
     all
 }
 
-fn whole_queues() -> Vec<Mistake> {
+fn invalid_queue_management_requests() -> Vec<Mistake> {
     let batch = MAX_BATCH_ITEMS;
     let moved = |max_items| {
         let (parent, destination) = (QUEUE.into(), NOTHING.into());
@@ -354,7 +354,7 @@ fn whole_queues() -> Vec<Mistake> {
     ]
 }
 
-fn only_by_call() -> Vec<Call> {
+fn invalid_calls_without_frame_form() -> Vec<Call> {
     let (method, elsewhere) = unary(move_items(QUEUE, THERE));
     let consuming = |name, request, expected| call(name, CONSUME, request, expected);
     let mut all = vec![
@@ -379,14 +379,14 @@ fn only_by_call() -> Vec<Call> {
             invalid("lease"),
         ),
     ];
-    all.extend(too_long(DAY / 2).map(|(name, lease)| {
+    all.extend(out_of_range_durations(DAY / 2).map(|(name, lease)| {
         consuming(name, ConsumeItemsRequest { lease: Some(lease), ..consume(QUEUE) }, invalid("lease"))
     }));
     all
 }
 
 /// Returns durations that are invalid for a field whose maximum is `longest` seconds.
-pub fn too_long(longest: i64) -> impl Iterator<Item = (&'static str, Duration)> {
+pub fn out_of_range_durations(longest: i64) -> impl Iterator<Item = (&'static str, Duration)> {
     let of = |seconds, nanos| Duration { seconds, nanos };
     [
         ("a time a little too long", of(longest, 1_000_000)),

@@ -1,7 +1,7 @@
 //! Calls with a missing, invalid or insufficient token.
 
 use anyhow::Result;
-use conclave_auth::{OpenRooms, Rights};
+use conclave_auth::{AccessibleRooms, Rights};
 use conclave_proto::v1::ErrorReason as Reason;
 use conclave_proto::v1::{
     DeleteRoomRequest, GetQueueRequest, ListQueuesRequest, ListRoomsRequest, ReceiveItemsRequest,
@@ -50,8 +50,8 @@ pub fn tokens(place: &Fixture) -> Vec<Call> {
 
 pub fn scopes(place: &Fixture) -> Vec<Call> {
     let bearer = |rooms, rights| format!("Bearer {}", place.token("guest", rooms, rights).expect("a token is made"));
-    let nothing = bearer(OpenRooms::All, Rights::default());
-    let elsewhere = bearer(OpenRooms::One("elsewhere".parse().expect("a room")), Rights::admin());
+    let nothing = bearer(AccessibleRooms::All, Rights::default());
+    let elsewhere = bearer(AccessibleRooms::One("elsewhere".parse().expect("a room")), Rights::admin());
     let needs = |scope: &str| refused(Code::PermissionDenied, Reason::ScopeMissing).with("needs", scope);
     let guest = |call: Call| call.by(As::Authorization(nothing.clone()));
     let stranger = |call: Call| call.by(As::Authorization(elsewhere.clone()));

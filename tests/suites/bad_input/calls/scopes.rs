@@ -2,7 +2,9 @@
 //! grants for other paths.
 
 use bytes::Bytes;
-use conclave_auth::{MessagingRights, OpenRooms, QueueRights, Queues, Rights, RoomRights, SyncPath, SyncRights};
+use conclave_auth::{
+    AccessibleRooms, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights,
+};
 use conclave_proto::v1::{OpenDocumentRequest, PushUpdateRequest, Topic};
 
 use super::documents::{
@@ -13,7 +15,7 @@ use super::messages::{
     FOLLOW, POST, RECEIVE_EPHEMERAL, SEND_EPHEMERAL, WATCH, ephemeral, follow, listen, message, post, watch,
 };
 use super::participants::{self, ATTACH, DETACH, LIST_PARTICIPANTS, WATCH_PARTICIPANTS};
-use super::queues::{CONSUME, call_of_gated, consume, gated as gated_queues, move_without_send_scope};
+use super::queues::{CONSUME, call_expecting_missing_scope, consume, gated as gated_queues, move_without_send_scope};
 use super::{As, Call, call};
 use crate::expected::{needs, no_document};
 use crate::place::{DOCUMENT, Fixture, QUEUE, ROOM};
@@ -28,7 +30,7 @@ pub fn everything() -> Rights {
         rooms: RoomRights { read: true, write: true, list: true },
         queues: QueueRights { send: Queues::All, receive: Queues::All, list: true },
         messaging: MessagingRights { broadcast: true, list: true, send: true, read: true },
-        sync: SyncRights::All,
+        sync: PathRights::All,
     }
 }
 
@@ -36,7 +38,7 @@ pub fn everything() -> Rights {
 pub fn without(scope: &str) -> Rights {
     let mut rights = everything();
     match scope {
-        "sync" => rights.sync = SyncRights::None,
+        "sync" => rights.sync = PathRights::None,
         "messaging.broadcast" => rights.messaging.broadcast = false,
         "messaging.list" => rights.messaging.list = false,
         "messaging.send" => rights.messaging.send = false,
@@ -50,14 +52,15 @@ pub fn without(scope: &str) -> Rights {
 }
 
 /// Returns permissions for only a few document paths, some editable and some read-only.
-pub fn some_paths() -> Rights {
-    let granted = |path: &str, read_only| SyncPath { pattern: path.into(), read_only };
+pub fn rights_for_a_few_paths() -> Rights {
+    let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
     let paths = vec![granted("drafts/*", false), granted("plan", false), granted("notes/*", true)];
-    Rights { sync: SyncRights::Paths(paths), ..Default::default() }
+    Rights { sync: PathRights::Paths(paths), ..Default::default() }
 }
 
 pub fn matrix(place: &Fixture) -> Vec<Call> {
-    let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
+    let bearer =
+        |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
     let nothing = bearer(Rights::default());
     gated()
         .into_iter()
@@ -101,7 +104,8 @@ fn gated() -> Vec<(&'static str, Make)> {
 
 /// Returns calls of each queue method without its scope, and with permissions for a different queue only.
 pub fn queues(place: &Fixture) -> Vec<Call> {
-    let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
+    let bearer =
+        |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
     let others = || Queues::Only(["other".parse().expect("a queue")].into());
     let of_another_queue =
         Rights { queues: QueueRights { send: others(), receive: others(), list: false }, ..everything() };
@@ -111,7 +115,7 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
     for row in gated_queues() {
         let lacking = bearer(without(row.1));
         let calls = tokens.iter().cloned().chain([lacking]);
-        all.extend(calls.map(|bearer| call_of_gated(row.clone()).by(As::Authorization(bearer))));
+        all.extend(calls.map(|bearer| call_expecting_missing_scope(row.clone()).by(As::Authorization(bearer))));
     }
     let lacking = bearer(without("queues.receive"));
     all.extend(tokens.into_iter().chain([lacking]).map(|bearer| consuming().by(As::Authorization(bearer))));
@@ -121,7 +125,8 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
 
 /// Returns edits without the required write access to the document path.
 pub fn edits(place: &Fixture) -> Vec<Call> {
-    let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
+    let bearer =
+        |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
     let tokens = [bearer(Rights::default()), bearer(without("sync"))];
     tokens
         .into_iter()
@@ -137,7 +142,7 @@ pub fn edits(place: &Fixture) -> Vec<Call> {
 }
 
 pub fn paths(place: &Fixture) -> Vec<Call> {
-    let token = place.token("guest", OpenRooms::All, some_paths()).expect("a token is made");
+    let token = place.token("guest", AccessibleRooms::All, rights_for_a_few_paths()).expect("a token is made");
     let bearer = format!("Bearer {token}");
     let letter = || updates::letter(9);
     let no_edit = || needs(READ_ONLY);
@@ -164,7 +169,7 @@ pub fn paths(place: &Fixture) -> Vec<Call> {
 
 /// Returns calls with an admin token that is valid only for another room.
 pub fn strangers(place: &Fixture) -> Vec<Call> {
-    let elsewhere = OpenRooms::One("elsewhere".parse().expect("a room"));
+    let elsewhere = AccessibleRooms::One("elsewhere".parse().expect("a room"));
     let token = place.token("guest", elsewhere, Rights::admin()).expect("a token is made");
     let bearer = format!("Bearer {token}");
     let this_room = || needs("a grant for this room");

@@ -1,6 +1,6 @@
 //! Invalid calls for document versions: bad labels, numbers and times, missing versions, and missing permissions.
 
-use conclave_auth::{OpenRooms, Rights, SyncPath, SyncRights};
+use conclave_auth::{AccessibleRooms, GrantedPath, PathRights, Rights};
 use conclave_proto::v1::restore_document_request::Target;
 use conclave_proto::v1::{
     CreateDocumentVersionRequest, DeleteDocumentVersionRequest, DescribeDocumentRequest, DiffDocumentRequest,
@@ -104,8 +104,9 @@ pub fn missing() -> Vec<Call> {
 /// Returns version calls without permission. Read access to a document allows reading its versions, but not changing
 /// them.
 pub fn rights(place: &Fixture) -> Vec<Call> {
-    let bearer = |rights| format!("Bearer {}", place.token("guest", OpenRooms::All, rights).expect("a token is made"));
-    let sync = SyncRights::Paths(vec![SyncPath { pattern: "*".into(), read_only: true }]);
+    let bearer =
+        |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
+    let sync = PathRights::Paths(vec![GrantedPath { pattern: "*".into(), read_only: true }]);
     let reader = bearer(Rights { sync, ..Default::default() });
     let nothing = bearer(Rights::default());
     let no_edit = || needs("sync, not read-only");

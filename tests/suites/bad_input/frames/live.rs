@@ -16,10 +16,10 @@ use super::{Case, answers, ends, frame};
 use crate::calls::documents::{awareness, delete, describe, list, push, rename};
 use crate::calls::messages::{UNKNOWN_UID, bad_messages, ephemeral, message, post};
 use crate::calls::participants::{self, invalid_attach_requests};
-use crate::calls::scopes::{some_paths, without};
+use crate::calls::scopes::{rights_for_a_few_paths, without};
 use crate::expected::{
-    ahead, all_too_large, bad_name, invalid, need_sync, needs, no_document, no_update, nobody, other_room, refused,
-    too_large,
+    ahead, bad_name, invalid, invalid_yjs_update, need_sync_error, needs, no_document, nobody, other_room_error,
+    refused, request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -36,21 +36,23 @@ pub fn documents(place: &Fixture) -> Vec<Case> {
     let uncreated = PushUpdateRequest { create: Some(false), ..push(MISSING, updates::letter(9)) };
     let exists = refused(Code::AlreadyExists, Reason::DocumentExists);
     let over = awareness(DOCUMENT, vec![0; MAX_AWARENESS_BYTES + 1].into());
-    let mut all: Vec<Case> =
-        updates::refused().into_iter().map(|(name, update)| case(name, pushed(update), no_update("update"))).collect();
+    let mut all: Vec<Case> = updates::refused()
+        .into_iter()
+        .map(|(name, update)| case(name, pushed(update), invalid_yjs_update("update")))
+        .collect();
     all.extend([
         ends(
             place,
             "an update over the limit of a frame",
             vec![huge],
-            all_too_large("frame", MAX_FRAME_BYTES, huge_bytes),
+            request_too_large("frame", MAX_FRAME_BYTES, huge_bytes),
         ),
         case(
             "an update over 3 MiB",
             pushed(vec![0; MAX_UPDATE_BYTES + 1].into()),
             too_large("update", MAX_UPDATE_BYTES, MAX_UPDATE_BYTES + 1),
         ),
-        case("an update whose parent is missing", pushed(updates::orphan(77, 3)), need_sync()),
+        case("an update whose parent is missing", pushed(updates::orphan(77, 3)), need_sync_error()),
         case("a push to a crooked path", Body::PushUpdate(push(BAD_NAME, updates::letter(9))), bad_name("document")),
         case("a push to a missing document", Body::PushUpdate(uncreated), no_document()),
         case("a missing document to describe", Body::DescribeDocument(describe(MISSING)), no_document()),
@@ -167,16 +169,16 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     ];
     all.extend(updates::refused_vectors().into_iter().map(|(name, state_vector)| {
         let subscribe = Subscribe { resource: DOCUMENT.into(), state_vector, ..Default::default() };
-        subscribed(name, 1, subscribe, no_update("state_vector"))
+        subscribed(name, 1, subscribe, invalid_yjs_update("state_vector"))
     }));
     all
 }
 
-pub fn other_rooms(place: &Fixture) -> Vec<Case> {
-    let other = |name, body| answers(place, name, frame(1, body), other_room());
+pub fn frames_naming_another_room(place: &Fixture) -> Vec<Case> {
+    let other = |name, body| answers(place, name, frame(1, body), other_room_error());
     let subscribe = |name, resource: &str| {
         let subscribe = Subscribe { resource: resource.into(), ..Default::default() };
-        answers(place, name, subscribe_frame(1, subscribe), other_room())
+        answers(place, name, subscribe_frame(1, subscribe), other_room_error())
     };
     let participant = format!("{OTHER_ROOM}/participants/admin");
     let attach = AttachParticipantRequest { parent: OTHER_ROOM.into(), ..Default::default() };
@@ -236,7 +238,7 @@ pub fn scopes(place: &Fixture) -> Vec<Case> {
     let read = lacking("messaging.read", without("messaging.read"));
     let queues = lacking("queues.list", without("queues.list"));
     let reading = || {
-        let mut rights = some_paths();
+        let mut rights = rights_for_a_few_paths();
         rights.rooms.read = true;
         rights
     };

@@ -51,10 +51,10 @@ const KEPT_BYTES: u64 = 32 << 20;
 const SLOWER: (u32, Duration) = (4, Duration::from_millis(20));
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
-    vec![("a follower that never reads", Box::pin(never_reads(place)))]
+    vec![("a follower that never reads", Box::pin(stalled_subscriber_does_not_slow_other_clients(place)))]
 }
 
-async fn never_reads(place: &Fixture) -> Result<()> {
+async fn stalled_subscriber_does_not_slow_other_clients(place: &Fixture) -> Result<()> {
     make_room(&place.client, ROOM).await?;
     let mut author = Author::begin(place).await?;
     let reader = Session::open(&place.client, ROOM).await?;
@@ -71,7 +71,7 @@ async fn never_reads(place: &Fixture) -> Result<()> {
     let (by_gateway, by_hosts) = (gateway_now.saturating_sub(gateway), hosts_now.saturating_sub(hosts));
     ensure!(by_gateway < KEPT_BYTES && by_hosts < KEPT_BYTES, "{by_gateway} and {by_hosts} bytes are kept");
 
-    author.post_and_push().await?;
+    author.post_messages_and_push_updates().await?;
     let after = author.probe().await?;
     let (factor, beside) = SLOWER;
     ensure!(after <= before * factor + beside, "a post took {after:?} beside the follower, {before:?} before");
@@ -137,7 +137,7 @@ impl Author {
         Ok(())
     }
 
-    async fn post_and_push(&mut self) -> Result<()> {
+    async fn post_messages_and_push_updates(&mut self) -> Result<()> {
         let (mut posted, mut pushed) = (Vec::new(), Vec::new());
         for number in 0..POSTS {
             self.session.ready().await;
@@ -178,7 +178,7 @@ async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Received)>
     what.iter().for_each(|(number, what)| session.subscribe(*number, *number, to(what)));
     let mut heard = Received::new();
     for _ in what {
-        while !matches!(heard.take_frame(session.next().await?)?, Some(Reply::Subscribed(_))) {}
+        while !matches!(heard.record_frame_events(session.next().await?)?, Some(Reply::Subscribed(_))) {}
     }
     Ok((session, heard))
 }
@@ -207,20 +207,20 @@ impl Streams {
 
     async fn catch_up(&mut self, wanted: &Wanted) -> Result<()> {
         let mut heard = Received::new();
-        while !heard.has_log(wanted) {
+        while !heard.has_all_posted_messages(wanted) {
             heard.take(element(&mut self.log, log_kind).await.context("the log")?)?;
         }
         let mut heard = Received::new();
-        while !heard.has_text(wanted) {
+        while !heard.has_complete_text(wanted) {
             heard.take(element(&mut self.document, document_kind).await.context("the document")?)?;
         }
         let mut heard = Received::new();
-        while !heard.has_ephemeral(wanted) {
+        while !heard.has_accounted_for_all_ephemeral(wanted) {
             heard.take(element(&mut self.ephemeral, ephemeral_kind).await.context("ephemeral messages")?)?;
         }
         ensure!(heard.dropped > 0, "no ephemeral message was dropped: the stream was never too slow");
         let mut heard = Received::new();
-        while !heard.has_log(wanted) || !heard.has_text(wanted) {
+        while !heard.has_all_posted_messages(wanted) || !heard.has_complete_text(wanted) {
             heard.take(element(&mut self.room, room_kind).await.context("the room")?)?;
         }
         Ok(())
@@ -286,8 +286,12 @@ impl Received {
     /// Reads the session until all events and the reply to the last request have arrived.
     async fn catch_up(&mut self, session: &mut RawSession, wanted: &Wanted) -> Result<()> {
         let mut replied = false;
-        while !(replied && self.has_log(wanted) && self.has_text(wanted) && self.has_ephemeral(wanted)) {
-            match self.take_frame(session.next().await?)? {
+        while !(replied
+            && self.has_all_posted_messages(wanted)
+            && self.has_complete_text(wanted)
+            && self.has_accounted_for_all_ephemeral(wanted))
+        {
+            match self.record_frame_events(session.next().await?)? {
                 None => {}
                 Some(Reply::GetRoom(_)) => replied = true,
                 Some(other) => bail!("{other:?}"),
@@ -297,7 +301,7 @@ impl Received {
     }
 
     /// Records the events of a frame. Returns the body of any other kind of frame.
-    fn take_frame(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
+    fn record_frame_events(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
         let frame = frame.context("the stream ended")?;
         let kind = match frame.body.context("a frame of nothing")? {
             Reply::EventBatch(batch) => UpdateKind::Events(batch),
@@ -343,17 +347,17 @@ impl Received {
         Ok(())
     }
 
-    fn has_log(&self, wanted: &Wanted) -> bool {
+    fn has_all_posted_messages(&self, wanted: &Wanted) -> bool {
         self.posts == wanted.posts
     }
 
-    fn has_text(&self, wanted: &Wanted) -> bool {
+    fn has_complete_text(&self, wanted: &Wanted) -> bool {
         let clocks: u64 = self.replica.clocks().values().sum();
         clocks == wanted.text.len() as u64 && self.replica.text(ROOT) == wanted.text
     }
 
     /// Returns true if every ephemeral message was either received or counted as dropped.
-    fn has_ephemeral(&self, wanted: &Wanted) -> bool {
+    fn has_accounted_for_all_ephemeral(&self, wanted: &Wanted) -> bool {
         self.ephemeral + self.dropped == wanted.ephemeral
     }
 }

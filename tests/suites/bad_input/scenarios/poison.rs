@@ -22,7 +22,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("poison among good items", Box::pin(poison_among_good_items(place))),
         ("a queue that is full", Box::pin(full_queue(place))),
-        ("more leases than a consumer's window", Box::pin(one_window(place))),
+        ("more leases than a consumer's window", Box::pin(consumer_without_acks_is_limited_to_its_window(place))),
     ]
 }
 
@@ -103,7 +103,7 @@ async fn full_queue(place: &Fixture) -> Result<()> {
 
 /// A consumer that never acks or nacks gets no more deliveries than its `window` (its limit of open deliveries),
 /// however much flow-control credit it grants.
-async fn one_window(place: &Fixture) -> Result<()> {
+async fn consumer_without_acks_is_limited_to_its_window(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/hoarded";
     let items = vec![item("work"); 50];
     place.client.send_items(SendItemsRequest { parent: queue.into(), items, ..Default::default() }).await?;

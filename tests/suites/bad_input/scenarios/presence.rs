@@ -22,9 +22,9 @@ use crate::place::{Fixture, ROOM, make_room};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("a participant name that is held", Box::pin(name_held(place))),
-        ("a participant of another identity", Box::pin(another_identity(place))),
-        ("more participants than a room takes", Box::pin(too_many(place))),
+        ("a participant name that is held", Box::pin(participant_name_in_use_is_refused(place))),
+        ("a participant of another identity", Box::pin(impersonating_a_participant_is_refused(place))),
+        ("more participants than a room takes", Box::pin(participant_over_the_limit_is_refused(place))),
     ]
 }
 
@@ -32,7 +32,7 @@ fn held(name: &str) -> Expected {
     refused(Code::AlreadyExists, Reason::ParticipantNameHeld).with("participant", name)
 }
 
-async fn name_held(place: &Fixture) -> Result<()> {
+async fn participant_name_in_use_is_refused(place: &Fixture) -> Result<()> {
     let name = "admin#desk";
     let (mut holder, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let attached = attached(&mut holder, 1, name).await?;
@@ -48,7 +48,7 @@ async fn name_held(place: &Fixture) -> Result<()> {
     other.ask(2, Body::DetachParticipant(detach(&path, "")));
     nobody(name).check(&other.reply(2).await?.err().context("taken out")?)?;
 
-    still_reached(place, name).await?;
+    check_participant_is_reachable(place, name).await?;
     holder.ask(2, Body::DetachParticipant(detach(&path, "")));
     served(&mut holder, 2).await?;
     // The first session has detached its participant, so the other session can now use the name.
@@ -56,7 +56,7 @@ async fn name_held(place: &Fixture) -> Result<()> {
     served(&mut other, 3).await
 }
 
-async fn another_identity(place: &Fixture) -> Result<()> {
+async fn impersonating_a_participant_is_refused(place: &Fixture) -> Result<()> {
     let name = "admin#phone";
     let attached = place.client.attach_participant(attach(name)).await?.participant.context("no participant")?;
     let thief = place.with("thief", Rights::admin())?;
@@ -69,13 +69,13 @@ async fn another_identity(place: &Fixture) -> Result<()> {
     let listening = listen(ROOM, &attached.uid);
     nobody(&attached.uid).check(&refusal(&thief, RECEIVE_EPHEMERAL, listening).await?)?;
 
-    still_reached(place, name).await?;
+    check_participant_is_reachable(place, name).await?;
     place.client.detach_participant(detach(&attached.name, &attached.uid)).await?;
     let gone = place.client.detach_participant(detach(&attached.name, &attached.uid)).await;
     nobody(name).check(&gone.err().context("taken out twice")?)
 }
 
-async fn too_many(place: &Fixture) -> Result<()> {
+async fn participant_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
     let room = "rooms/full";
     make_room(&place.client, room).await?;
     let one = |number: usize| AttachParticipantRequest { parent: room.into(), ..attach(&format!("admin#{number}")) };
@@ -102,7 +102,7 @@ async fn attached(session: &mut RawSession, sequence: u64, name: &str) -> Result
 }
 
 /// Checks that an ephemeral message to this name still reaches its participant.
-async fn still_reached(place: &Fixture, name: &str) -> Result<()> {
+async fn check_participant_is_reachable(place: &Fixture, name: &str) -> Result<()> {
     let request: SendEphemeralRequest = ephemeral(ROOM, message("still there?"), &[name]);
     let sent = place.client.send_ephemeral(request).await.context("the holder was harmed")?;
     ensure!(sent.missing.is_empty(), "{sent:?}");

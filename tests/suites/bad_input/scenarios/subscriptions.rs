@@ -18,9 +18,12 @@ const PARTICIPANTS: &str = "rooms/here/participants";
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("a subscription's number that is in use", Box::pin(number_in_use(place))),
-        ("more subscriptions than a session may have", Box::pin(too_many(place))),
-        ("subscriptions that a gateway alone may ask for so", Box::pin(without_a_sequence(place))),
+        ("a subscription's number that is in use", Box::pin(subscription_id_in_use_is_refused(place))),
+        ("more subscriptions than a session may have", Box::pin(subscription_over_the_limit_is_refused(place))),
+        (
+            "subscriptions that a gateway alone may ask for so",
+            Box::pin(frames_without_sequence_keep_the_stream_open(place)),
+        ),
     ]
 }
 
@@ -28,7 +31,7 @@ fn to(resource: &str) -> Subscribe {
     Subscribe { resource: resource.into(), ..Default::default() }
 }
 
-async fn number_in_use(place: &Fixture) -> Result<()> {
+async fn subscription_id_in_use_is_refused(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     session.subscribe(1, 7, to(PARTICIPANTS));
     session.subscribe(2, 7, to("rooms/here/messages"));
@@ -44,7 +47,7 @@ async fn number_in_use(place: &Fixture) -> Result<()> {
     served(&mut session, 5).await
 }
 
-async fn too_many(place: &Fixture) -> Result<()> {
+async fn subscription_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let last = MAX_SUBSCRIPTIONS as u64;
     for number in 1..=last + 1 {
@@ -65,7 +68,7 @@ async fn too_many(place: &Fixture) -> Result<()> {
 
 /// Subscription frames without a sequence number do not end the stream. If such a frame fails, the error is sent under
 /// its subscription id. A frame for an unknown subscription is ignored.
-async fn without_a_sequence(place: &Fixture) -> Result<()> {
+async fn frames_without_sequence_keep_the_stream_open(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));
     unnumbered(&mut session, 9, Body::Credit(Credit { events: u32::MAX }));

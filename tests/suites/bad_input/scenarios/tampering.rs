@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::Scenario;
 use crate::calls::documents::push;
-use crate::expected::{need_sync, no_update};
+use crate::expected::{invalid_yjs_update, need_sync_error};
 use crate::place::{Fixture, ROOM};
 use crate::updates;
 
@@ -29,9 +29,9 @@ const EDITS_OF_A_ROUND: u32 = 40;
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     let mut all: Vec<(&'static str, Scenario<'_>)> = vec![
         ("8,000 updates whose parents are missing", Box::pin(missing_parents(place))),
-        ("a run of 2^31 - 1 elements in seven bytes", Box::pin(longest_run(place))),
-        ("an update that was known", Box::pin(known_updates(place))),
-        ("an element inside a letter", Box::pin(inside_a_letter(place))),
+        ("a run of 2^31 - 1 elements in seven bytes", Box::pin(huge_garbage_collected_range_is_accepted(place))),
+        ("an update that was known", Box::pin(duplicate_update_is_ignored_and_partial_overlap_refused(place))),
+        ("an element inside a letter", Box::pin(element_with_a_character_as_parent_is_accepted(place))),
     ];
     for seed in SEEDS {
         all.push(("updates that were tampered with", Box::pin(tampered(place, seed))));
@@ -49,7 +49,7 @@ async fn missing_parents(place: &Fixture) -> Result<()> {
     let answers = push_all(&session, document, orphans).await;
     ensure!(answers.len() as u64 == ORPHANS, "{} answers", answers.len());
     for answer in answers {
-        need_sync().check(&answer.err().context("an update without its parent was taken")?)?;
+        need_sync_error().check(&answer.err().context("an update without its parent was taken")?)?;
     }
     session.close().await;
     let (described, _) = check_readable(place, document).await?;
@@ -59,9 +59,9 @@ async fn missing_parents(place: &Fixture) -> Result<()> {
 
 /// An update with a huge range of garbage-collected elements is valid, because Yjs writes such ranges too. The cost of
 /// processing it must depend only on its encoded size, not on the number of elements.
-async fn longest_run(place: &Fixture) -> Result<()> {
+async fn huge_garbage_collected_range_is_accepted(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/run";
-    place.client.push_update(push(document, updates::longest_run())).await?;
+    place.client.push_update(push(document, updates::longest_garbage_collected_range())).await?;
     place.client.push_update(push(document, updates::letter(2))).await?;
     let (_, clocks) = check_readable(place, document).await?;
     ensure!(clocks == Clocks::from([(YjsClient(1), 0x7fff_ffff), (YjsClient(2), 1)]), "{clocks:?}");
@@ -70,9 +70,9 @@ async fn longest_run(place: &Fixture) -> Result<()> {
 
 /// Pushes an element whose parent is a text character instead of a container. The server accepts the update, because
 /// validation sees only the update and not the parent. Loading the document garbage-collects the element, as Yjs does.
-async fn inside_a_letter(place: &Fixture) -> Result<()> {
+async fn element_with_a_character_as_parent_is_accepted(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/inside";
-    let (letter, inside) = (updates::letter(1), updates::inside_a_letter(2, 1));
+    let (letter, inside) = (updates::letter(1), updates::element_with_a_character_as_parent(2, 1));
     for update in [&letter, &inside] {
         place.client.push_update(push(document, update.clone())).await?;
     }
@@ -86,7 +86,7 @@ async fn inside_a_letter(place: &Fixture) -> Result<()> {
 
 /// Pushing an update that the document already contains changes nothing. An update that mixes such content with new
 /// content is refused.
-async fn known_updates(place: &Fixture) -> Result<()> {
+async fn duplicate_update_is_ignored_and_partial_overlap_refused(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/known";
     let mut replica = Replica::new(YjsClient(5));
     let first = replica.insert(ROOT, 0, "known")?;
@@ -96,7 +96,7 @@ async fn known_updates(place: &Fixture) -> Result<()> {
     let again = place.client.push_update(push(document, first)).await?;
     ensure!(again.revision == pushed.revision, "{again:?} after {pushed:?}");
     let overlapping = place.client.push_update(push(document, both)).await.err().context("a half known update")?;
-    need_sync().check(&overlapping)?;
+    need_sync_error().check(&overlapping)?;
     place.client.push_update(push(document, second)).await?;
     let (described, _) = check_readable(place, document).await?;
     ensure!(described.update_count == 2, "{} updates are kept", described.update_count);
@@ -179,8 +179,8 @@ impl Random {
 /// Checks that a refused update got `NeedSync` or `UpdateInvalid`, and returns that reason.
 fn typed(error: &ClientError) -> Result<Reason> {
     match error.reason {
-        Some(Reason::NeedSync) => need_sync().check(error)?,
-        _ => no_update("update").check(error)?,
+        Some(Reason::NeedSync) => need_sync_error().check(error)?,
+        _ => invalid_yjs_update("update").check(error)?,
     }
     error.reason.context("no reason")
 }

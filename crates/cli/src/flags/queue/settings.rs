@@ -60,7 +60,7 @@ pub struct Settings {
     #[arg(long, value_name = "COUNT", value_parser = in_flight(0))]
     pub max_in_flight_per_consumer: Option<u32>,
     /// Dead-letter queue in the same room; '' for this queue's name followed by .dead [new queue: '']
-    #[arg(long, value_name = "QUEUE", value_parser = name_or_empty)]
+    #[arg(long, value_name = "QUEUE", value_parser = parse_optional_queue_name)]
     pub dead_letter_queue: Option<String>,
 }
 
@@ -86,7 +86,7 @@ fn in_flight(least: u32) -> clap::builder::RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(i64::from(least)..=i64::from(*MAX_IN_FLIGHT_RANGE.end()))
 }
 
-fn name_or_empty(text: &str) -> Result<String, String> {
+fn parse_optional_queue_name(text: &str) -> Result<String, String> {
     if !text.is_empty() {
         text.parse::<QueueName>().map_err(|error| error.to_string())?;
     }

@@ -7,7 +7,7 @@ use conclave_proto::v1::restore_document_request::Target;
 use serde_json::{Value, json};
 
 use super::name;
-use crate::flags::{DocumentArgs, Output, RestoreTo};
+use crate::flags::{DocumentArgs, Output, RestoreTargetArgs};
 use crate::verbs::print;
 
 pub async fn list(client: &Client, output: Output, target: &DocumentArgs) -> Result<()> {
@@ -78,7 +78,7 @@ fn lines(texts: &[v1::TextDiff], patch: &[Value]) -> String {
     lines
 }
 
-pub async fn restore(client: &Client, output: Output, target: &DocumentArgs, to: RestoreTo) -> Result<()> {
+pub async fn restore(client: &Client, output: Output, target: &DocumentArgs, to: RestoreTargetArgs) -> Result<()> {
     let wanted = to.version.map(Target::Version).or(to.time.map(Target::Time));
     let request = v1::RestoreDocumentRequest { name: name(target), target: wanted, ..Default::default() };
     let v1::RestoreDocumentResponse { revision, previous_version } = client.restore_document(request).await?;
@@ -90,7 +90,7 @@ pub async fn restore(client: &Client, output: Output, target: &DocumentArgs, to:
 pub async fn delete(client: &Client, output: Output, target: &DocumentArgs, version: u64) -> Result<()> {
     let request = v1::DeleteDocumentVersionRequest { name: name(target), version, ..Default::default() };
     let revision = client.delete_document_version(request).await?.revision;
-    super::print_changed(output, target.document.as_str(), revision)
+    super::print_document_revision(output, target.document.as_str(), revision)
 }
 
 #[cfg(test)]

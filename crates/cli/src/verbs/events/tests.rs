@@ -82,21 +82,21 @@ fn every_event_kind_prints_as_one_line() {
     }
 }
 
-/// Runs `print_all` with the stop conditions `end` and returns how many stream elements it reads. The stream has four
+/// Runs `print_event_stream` with the stop conditions `end` and returns how many stream elements it reads. The stream has four
 /// elements: a batch of two events, the `Live` marker, and two more such batches.
-async fn taken(end: EndArgs) -> usize {
+async fn taken(end: StopConditionArgs) -> usize {
     let batch = || UpdateKind::Events(EventBatch::of(&[message(b"a", v1::Lane::Durable), v1::Event::default()]));
     let live = || UpdateKind::Live(v1::Live::default());
     let kinds = [batch(), live(), batch(), batch()];
     let mut updates: VecDeque<_> = kinds.into_iter().map(|kind| Update { revision: 0, kind }).collect();
-    print_all(Output::Json, &end, async || updates.pop_front().map(Ok)).await.expect("printed");
+    print_event_stream(Output::Json, &end, async || updates.pop_front().map(Ok)).await.expect("printed");
     4 - updates.len()
 }
 
 #[tokio::test]
 async fn printing_a_stream_stops_at_the_event_limit_or_once_caught_up() {
-    assert_eq!(taken(EndArgs { limit: None, until_live: false }).await, 4);
-    assert_eq!(taken(EndArgs { limit: None, until_live: true }).await, 2);
-    assert_eq!(taken(EndArgs { limit: Some(2), until_live: false }).await, 1);
-    assert_eq!(taken(EndArgs { limit: Some(3), until_live: false }).await, 3);
+    assert_eq!(taken(StopConditionArgs { limit: None, until_live: false }).await, 4);
+    assert_eq!(taken(StopConditionArgs { limit: None, until_live: true }).await, 2);
+    assert_eq!(taken(StopConditionArgs { limit: Some(2), until_live: false }).await, 1);
+    assert_eq!(taken(StopConditionArgs { limit: Some(3), until_live: false }).await, 3);
 }

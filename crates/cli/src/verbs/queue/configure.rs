@@ -88,13 +88,13 @@ fn settings(given: Settings) -> Result<v1::QueueSettings> {
 mod tests {
     use std::time::Duration;
 
-    use conclave_proto::status::{ApiError, frame_status};
+    use conclave_proto::status::{ApiError, to_session_frame_status};
 
     use super::*;
 
     #[tokio::test]
     async fn open_creates_the_queue_only_if_it_is_not_found() {
-        let refused = |reason| Err(ClientError::from(frame_status(&ApiError::new(reason, "no").into())));
+        let refused = |reason| Err(ClientError::from(to_session_frame_status(&ApiError::new(reason, "no").into())));
         assert_eq!(or_create_if_missing(Ok("there"), async || Ok("made")).await.expect("there"), "there");
         let made = or_create_if_missing(refused(ErrorReason::QueueNotFound), async || Ok("made")).await;
         assert_eq!(made.expect("made"), "made");

@@ -42,16 +42,16 @@ pub fn settings(output: Output, queue: &v1::Queue) -> Result<String> {
         ("created", queue.create_time.map(|time| time.to_string()).unwrap_or_default()),
         ("state", state(queue).to_owned()),
         ("lease", duration(set.lease.as_ref())),
-        ("max attempts", none_at_0(set.max_attempts().into(), "no bound")),
+        ("max attempts", number_or_text_if_zero(set.max_attempts().into(), "no bound")),
         ("backoff", duration(set.backoff.as_ref())),
         ("max backoff", duration(set.max_backoff.as_ref())),
         ("deduplication window", duration(set.deduplication_window.as_ref())),
         ("max items", set.max_items().to_string()),
-        ("max bytes", none_at_0(set.max_bytes(), "no bound")),
+        ("max bytes", number_or_text_if_zero(set.max_bytes(), "no bound")),
         ("overflow", overflow(set.overflow()).to_owned()),
         ("retention", Some(duration(set.retention.as_ref())).filter(|r| r != "0s").unwrap_or("for ever".into())),
         ("max in flight", set.max_in_flight().to_string()),
-        ("max in flight per consumer", none_at_0(set.max_in_flight_per_consumer().into(), "no bound")),
+        ("max in flight per consumer", number_or_text_if_zero(set.max_in_flight_per_consumer().into(), "no bound")),
         ("dead letter queue", dead_letters.map_or_else(|| default_dead_letter_queue(queue), str::to_owned)),
     ]))
 }
@@ -181,7 +181,7 @@ fn default_dead_letter_queue(queue: &v1::Queue) -> String {
     format!("{name}.dead")
 }
 
-fn none_at_0(number: u64, none: &str) -> String {
+fn number_or_text_if_zero(number: u64, none: &str) -> String {
     if number == 0 { none.to_owned() } else { number.to_string() }
 }
 

@@ -82,40 +82,40 @@ pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
 }
 
 /// Returns the header row of `tail --ack`.
-pub fn tail_head() -> String {
-    tail_columns("DELIVERY", "SEND TIME", "SENDER", "BODY")
+pub fn tail_delivery_header_row() -> String {
+    format_tail_row("DELIVERY", "SEND TIME", "SENDER", "BODY")
 }
 
 /// Formats one delivery as a line of `tail --ack`.
-pub fn tail_line(output: Output, delivery: &v1::Delivery) -> String {
+pub fn format_tail_delivery(output: Output, delivery: &v1::Delivery) -> String {
     match output {
         Output::Json => delivery_fields(delivery).to_string(),
         Output::Table => {
             let time = delivery.send_time.map_or_else(|| "-".to_owned(), |time| time.to_string());
-            tail_columns(&delivery_id(delivery), &time, &delivery.sender, &body::line(&delivery.body))
+            format_tail_row(&delivery_id(delivery), &time, &delivery.sender, &body::line(&delivery.body))
         }
     }
 }
 
 /// Returns the header row of `tail` without `--ack`.
-pub fn watched_head() -> String {
-    tail_columns("ITEM", "SEND TIME", "SENDER", "BODY")
+pub fn tail_item_header_row() -> String {
+    format_tail_row("ITEM", "SEND TIME", "SENDER", "BODY")
 }
 
 /// Formats one item as a line of `tail` without `--ack`.
-pub fn watched_line(output: Output, item: &v1::QueueItem) -> String {
+pub fn format_tail_item(output: Output, item: &v1::QueueItem) -> String {
     match output {
         Output::Json => item_fields(item).to_string(),
         Output::Table => {
             let time = item.send_time.map_or_else(|| "-".to_owned(), |time| time.to_string());
             let body = item.content.as_ref().map(|content| body::line(&content.body)).unwrap_or_default();
-            tail_columns(&item.item.to_string(), &time, &item.sender, &body)
+            format_tail_row(&item.item.to_string(), &time, &item.sender, &body)
         }
     }
 }
 
 /// Formats a row with fixed widths that fit typical values, because later rows of a stream are not known yet.
-fn tail_columns(delivery: &str, time: &str, sender: &str, body: &str) -> String {
+fn format_tail_row(delivery: &str, time: &str, sender: &str, body: &str) -> String {
     format!("{delivery:<10}  {time:<24}  {sender:<12}  {body}").trim_end().to_owned()
 }
 

@@ -17,7 +17,7 @@ use conclave_types::limits::{MAX_BATCH_ITEMS, MAX_PURGE_ITEMS};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{name, name_of};
+use super::{name, queue_resource_name};
 use crate::flags::{Output, QueueArgs};
 use crate::verbs::print;
 
@@ -32,7 +32,7 @@ pub async fn move_items(
     to: Option<&QueueName>,
     max: Option<u64>,
 ) -> Result<()> {
-    let destination = to.map(|to| name_of(&source.room, to)).unwrap_or_default();
+    let destination = to.map(|to| queue_resource_name(&source.room, to)).unwrap_or_default();
     let call = async |max_items| {
         let (parent, destination) = (name(source), destination.clone());
         let request = v1::MoveItemsRequest { parent, destination, max_items, ..Default::default() };
@@ -141,7 +141,7 @@ impl Sweep {
 
 #[cfg(test)]
 mod tests {
-    use conclave_proto::status::{ApiError, frame_status};
+    use conclave_proto::status::{ApiError, to_session_frame_status};
     use conclave_proto::v1::ErrorReason;
 
     use super::*;
@@ -208,7 +208,7 @@ mod tests {
                 1 => Ok(Step { done: 128, left: 10 }),
                 _ => {
                     let refused = ApiError::new(ErrorReason::QueueClosed, "the queue is closed");
-                    Err(ClientError::from(frame_status(&refused.into())))
+                    Err(ClientError::from(to_session_frame_status(&refused.into())))
                 }
             }
         };

@@ -80,13 +80,13 @@ async fn follow(
     mut ack: impl AsyncFnMut(&[v1::Delivery]) -> Result<()>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::tail_head())?;
+        print::line(&items::tail_delivery_header_row())?;
     }
     let mut left = max;
     while left > 0 {
         let Some(deliveries) = next(left).await? else { break };
         for delivery in &deliveries {
-            print::line(&items::tail_line(output, delivery))?;
+            print::line(&items::format_tail_delivery(output, delivery))?;
         }
         left = left.saturating_sub(deliveries.len() as u64);
         ack(&deliveries).await?;

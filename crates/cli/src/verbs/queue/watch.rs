@@ -46,13 +46,13 @@ async fn follow(
     mut look: impl AsyncFnMut(String) -> Result<Option<v1::ListItemsResponse>>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::watched_head())?;
+        print::line(&items::tail_item_header_row())?;
     }
     let (mut place, mut left) = (PollState::default(), max.unwrap_or(u64::MAX));
     while left > 0 {
         let Some(page) = look(place.page_token.clone()).await? else { break };
         for item in place.new_items(page).into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-            print::line(&items::watched_line(output, &item))?;
+            print::line(&items::format_tail_item(output, &item))?;
             left -= 1;
         }
     }

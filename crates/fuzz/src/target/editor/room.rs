@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use conclave_proto::status::{ApiError, frame_status};
+use conclave_proto::status::{ApiError, to_session_frame_status};
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::server_frame::Body as Response;
 use conclave_proto::v1::*;
@@ -53,11 +53,11 @@ impl Room {
         }
     }
 
-    pub fn owes_push(&self) -> bool {
+    pub fn has_unanswered_push(&self) -> bool {
         !self.pushes.is_empty()
     }
 
-    pub fn owes_other(&self) -> bool {
+    pub fn has_unanswered_non_durable_request(&self) -> bool {
         !self.others.is_empty()
     }
 
@@ -70,7 +70,7 @@ impl Room {
     }
 
     /// Answers a non-durable request. `how` selects the request and the result; 0 means the oldest, with success.
-    pub fn answer_other(&mut self, how: usize) -> Option<ServerFrame> {
+    pub fn answer_non_durable_request(&mut self, how: usize) -> Option<ServerFrame> {
         let which = how % self.others.len().max(1);
         let (reply_to, asked) = self.others.remove(which)?;
         let done = match asked {
@@ -100,5 +100,5 @@ fn refusal(how: usize) -> Option<Response> {
         }
         _ => return None,
     };
-    Some(Response::Status(frame_status(&error.into())))
+    Some(Response::Status(to_session_frame_status(&error.into())))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_proto::items::PlainSend;
+use conclave_proto::items::SendWithoutOptions;
 use conclave_proto::methods::{Call, Framed};
 use conclave_proto::resource::SubscribedResource;
 use conclave_proto::v1;
@@ -31,7 +31,7 @@ const SEND_ITEMS: &str = "conclave.v1.QueueService/SendItems";
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn admit_body(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
+        async fn admit_frame_body(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
             match body {
                 $(Asked::$variant(request) => admit_request(ctx, request).await,)*
                 Asked::Hello(_) | Asked::Ping(_) | Asked::Subscribe(_) | Asked::Unsubscribe(_) | Asked::Credit(_) => {
@@ -65,18 +65,20 @@ impl Session {
         self.ctx.frame = Some(Frame { session: self.at.session, sequence, is_repeated: sequence <= self.at.sent });
         // All frames of a stream share one set of gRPC headers, so the trace context comes from the first item.
         let span = match &body {
-            Asked::SendItems(request) => request.items.first().map(|item| trace::host_call(SEND_ITEMS, &item.headers)),
+            Asked::SendItems(request) => {
+                request.items.first().map(|item| trace::host_call_span(SEND_ITEMS, &item.headers))
+            }
             _ => None,
         };
-        let admitted = admit_body(&self.ctx, body).await?;
+        let admitted = admit_frame_body(&self.ctx, body).await?;
         self.gathered_passages.extend(span.map(Passage::of));
         Ok(admitted)
     }
 
     /// Validates a send whose items have no options; the caller has already checked its limits. Most sends target the
     /// same queue as the previous send. The queue name is then not parsed or authorized again.
-    pub(super) fn admit_plain(&mut self, send: PlainSend) -> Result<Admitted<Body>, Fault> {
-        let PlainSend { parent, items, create } = send;
+    pub(super) fn admit_send_without_options(&mut self, send: SendWithoutOptions) -> Result<Admitted<Body>, Fault> {
+        let SendWithoutOptions { parent, items, create } = send;
         let queue = match &self.sent_to {
             Some((name, queue)) if *name == parent => queue.clone(),
             _ => {

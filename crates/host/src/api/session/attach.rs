@@ -78,9 +78,9 @@ async fn resume(
     let origin = Origin::Call { participant: token.participant.clone() };
     match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),
-        Outcome::SessionUnknown => Ok((secrets.next_session(token.session)?, AttachmentNumber(1), false)),
+        Outcome::SessionUnknown => Ok((secrets.new_replacement_session_id(token.session)?, AttachmentNumber(1), false)),
         Outcome::Refused(Refusal::SessionForeign) => Err(Fault::resume_token_invalid()),
         Outcome::Refused(refusal) => Err(refused(refusal)),
-        other => Err(faults::other_outcome("attach", &other)),
+        other => Err(faults::unexpected_outcome("attach", &other)),
     }
 }

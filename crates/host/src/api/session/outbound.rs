@@ -88,7 +88,7 @@ impl Outbound {
     }
 
     /// Acquires a permit for an event frame, if one is free.
-    pub fn try_place(&self) -> Option<EventPermit> {
+    pub fn try_acquire_event_permit(&self) -> Option<EventPermit> {
         self.places.clone().try_acquire_owned().ok()
     }
 
@@ -161,12 +161,12 @@ mod tests {
         let (outbound, stream) = outbound();
         let mut stream = pin!(stream);
         for number in 0..EVENT_FRAMES as u64 {
-            let place = outbound.try_place().expect("a place");
+            let place = outbound.try_acquire_event_permit().expect("a place");
             assert!(outbound.try_send_events(frame(number), place).is_ok());
         }
-        assert!(outbound.try_place().is_none());
+        assert!(outbound.try_acquire_event_permit().is_none());
         assert!(outbound.try_send(frame(99)).is_ok());
         assert!(stream.next().now_or_never().is_some());
-        assert!(outbound.try_place().is_some());
+        assert!(outbound.try_acquire_event_permit().is_some());
     }
 }

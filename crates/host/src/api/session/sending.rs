@@ -18,7 +18,7 @@ impl Session {
         if !self.subscriptions.is_pending() {
             return Ok(false);
         }
-        let Some(place) = self.outbound.try_place() else { return Ok(false) };
+        let Some(place) = self.outbound.try_acquire_event_permit() else { return Ok(false) };
         let Some((number, next)) = self.subscriptions.next() else { return Ok(false) };
         self.send_event(number, next, place).await?;
         Ok(true)
@@ -38,7 +38,7 @@ impl Session {
             return Ok(());
         }
         loop {
-            while let Some((number, next)) = self.subscriptions.next_due(revision) {
+            while let Some((number, next)) = self.subscriptions.next_element_before_reply(revision) {
                 let place = self.place().await?;
                 self.send_event(number, next, place).await?;
             }
@@ -87,13 +87,13 @@ impl Session {
                 let sent = self.outbound.try_send_events(events, place);
                 self.sent(sent).await
             }
-            Err(fault) => self.send_end_of(number, fault).await,
+            Err(fault) => self.send_subscription_end(number, fault).await,
         }
     }
 
     /// Notifies the client that a subscription has ended or, for number 0, that its participant could not be
     /// re-attached.
-    pub(super) async fn send_end_of(&mut self, number: u64, fault: Fault) -> Result<(), End> {
+    pub(super) async fn send_subscription_end(&mut self, number: u64, fault: Fault) -> Result<(), End> {
         if faults::ends_stream(&fault) {
             return Err(fault.into());
         }

@@ -104,7 +104,7 @@ impl Subscriptions {
     }
 
     /// Releases the number of a subscription that failed to open. Returns false if the client had already unsubscribed.
-    pub fn give_up(&mut self, reserved: Reserved) -> bool {
+    pub fn release_failed_subscription(&mut self, reserved: Reserved) -> bool {
         let wanted = self.by_number.get(&reserved.number).is_some_and(|subscription| subscription.id == reserved.id);
         if wanted {
             self.by_number.remove(&reserved.number);
@@ -145,27 +145,27 @@ impl Subscriptions {
 
     /// Returns the next available element, visiting subscriptions round-robin.
     pub fn next(&mut self) -> Option<Next> {
-        let next = self.next_of(|_| true);
+        let next = self.next_element_matching(|_| true);
         self.pending = next.is_some();
         next
     }
 
     /// Returns the next element that must be sent before a reply with revision `upto`. It comes from a caught-up or
     /// resumed subscription that has not reached that revision.
-    pub fn next_due(&mut self, upto: u64) -> Option<Next> {
-        self.next_of(|subscription| subscription.is_due_before(upto))
+    pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
+        self.next_element_matching(|subscription| subscription.blocks_reply_at(upto))
     }
 
     /// True if a reply with revision `upto` must keep waiting: a caught-up or resumed subscription may have events up
     /// to that revision that it has not loaded yet.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
-            subscription.is_due_before(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
+            subscription.blocks_reply_at(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
         };
         self.by_number.values().any(behind)
     }
 
-    fn next_of(&mut self, which: impl Fn(&Subscription) -> bool) -> Option<Next> {
+    fn next_element_matching(&mut self, which: impl Fn(&Subscription) -> bool) -> Option<Next> {
         let ready = |(_, subscription): &(&u64, &mut Subscription)| {
             which(subscription) && subscription.feed.as_ref().is_some_and(Feed::is_pending)
         };
@@ -187,7 +187,7 @@ impl Subscriptions {
 }
 
 impl Subscription {
-    fn is_due_before(&self, revision: u64) -> bool {
+    fn blocks_reply_at(&self, revision: u64) -> bool {
         self.cursor < revision && (self.is_resumed || self.feed.as_ref().is_some_and(Feed::is_live))
     }
 
@@ -221,8 +221,8 @@ mod tests {
         assert!(subscriptions.reserve(7).is_err());
         subscriptions.end(7);
         let second = subscriptions.reserve(7).expect("free again");
-        assert!(!subscriptions.give_up(first), "it was another subscription");
-        assert!(subscriptions.give_up(second));
+        assert!(!subscriptions.release_failed_subscription(first), "it was another subscription");
+        assert!(subscriptions.release_failed_subscription(second));
         assert!(subscriptions.is_empty());
     }
 
@@ -234,7 +234,7 @@ mod tests {
         let resumed = subscriptions.resume(2, 4).expect("a free number");
         assert!(subscriptions.is_behind(5));
         assert!(!subscriptions.is_behind(4), "the client has that");
-        assert!(subscriptions.give_up(resumed));
+        assert!(subscriptions.release_failed_subscription(resumed));
         assert!(!subscriptions.is_behind(5));
     }
 

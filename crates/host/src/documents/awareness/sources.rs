@@ -114,7 +114,7 @@ impl<T> Sources<T> {
     }
 
     /// Removes a session's awareness from all documents. `number` identifies the session as a sender of awareness.
-    pub fn hide_session(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
+    pub fn remove_session_awareness(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
         let documents = self.sessions.get(&session).cloned().unwrap_or_default();
         documents.into_iter().filter_map(|document| self.hide(Source { document, number })).collect()
     }
@@ -218,11 +218,11 @@ mod tests {
         sources.show(START, source(1), Some(SESSION), 1, 10);
         sources.show(START, elsewhere, Some(SESSION), 1, 11);
         sources.show(START, source(2), None, 1, 20);
-        let gone: Vec<_> = sources.hide_session(SESSION, 1).into_iter().map(|(source, _)| source).collect();
+        let gone: Vec<_> = sources.remove_session_awareness(SESSION, 1).into_iter().map(|(source, _)| source).collect();
         assert_eq!(gone, [source(1), elsewhere]);
         assert_eq!(shown(&sources, START), [20]);
         assert!(sources.sessions.is_empty());
-        assert!(sources.hide_session(SESSION, 1).is_empty());
+        assert!(sources.remove_session_awareness(SESSION, 1).is_empty());
     }
 
     #[test]

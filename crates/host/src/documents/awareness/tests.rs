@@ -17,7 +17,7 @@ struct Viewed {
     viewer: ListenerHandle,
 }
 
-fn viewed_by(listener: Listener) -> Viewed {
+fn awareness_with_viewer(listener: Listener) -> Viewed {
     let (clock, time) = time();
     let hub = Hub::default();
     let viewer = hub.join(ROOM, Channel::Document(NOTES), listener, Arc::default());
@@ -59,7 +59,7 @@ fn decoded(events: &[Arc<PublishedEvent>]) -> Vec<(u64, String)> {
 
 #[test]
 fn viewers_get_every_awareness_update_and_late_joiners_get_the_latest() {
-    let mut viewed = viewed_by(Listener::Anonymous);
+    let mut viewed = awareness_with_viewer(Listener::Anonymous);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     assert_eq!(viewed.show(Some(ADA), "1"), 1);
     viewed.show(Some(BOB), "2");
@@ -70,7 +70,7 @@ fn viewers_get_every_awareness_update_and_late_joiners_get_the_latest() {
 
 #[test]
 fn session_does_not_receive_its_own_awareness() {
-    let mut viewed = viewed_by(Listener::Session(ADA));
+    let mut viewed = awareness_with_viewer(Listener::Session(ADA));
     assert_eq!(viewed.show(Some(ADA), "1"), 0);
     assert_eq!(viewed.show(None, "2"), 1);
     assert_eq!(viewed.received().len(), 1);
@@ -78,7 +78,7 @@ fn session_does_not_receive_its_own_awareness() {
 
 #[test]
 fn empty_payload_or_clean_session_end_removes_awareness() {
-    let mut viewed = viewed_by(Listener::Anonymous);
+    let mut viewed = awareness_with_viewer(Listener::Anonymous);
     let (ada, bob) = (session_number(ADA), session_number(BOB));
     viewed.show(Some(ADA), "1");
     viewed.show(Some(BOB), "2");
@@ -88,30 +88,30 @@ fn empty_payload_or_clean_session_end_removes_awareness() {
     viewed.awareness.session_left(ADA);
     viewed.awareness.session_left(BOB);
     assert!(viewed.snapshot().is_empty());
-    viewed.awareness.publish_due(&viewed.hub);
+    viewed.awareness.publish_removals_and_expiries(&viewed.hub);
     assert_eq!(viewed.received(), [(bob, String::new())]);
     assert_ne!(ada, bob);
 }
 
 #[test]
 fn pending_removal_is_published_before_the_sessions_new_awareness() {
-    let mut viewed = viewed_by(Listener::Anonymous);
+    let mut viewed = awareness_with_viewer(Listener::Anonymous);
     let ada = session_number(ADA);
     viewed.show(Some(ADA), "1");
     viewed.awareness.session_left(ADA);
     viewed.show(Some(ADA), "2");
-    viewed.awareness.publish_due(&viewed.hub);
+    viewed.awareness.publish_removals_and_expiries(&viewed.hub);
     assert_eq!(viewed.received(), [(ada, "1".into()), (ada, String::new()), (ada, "2".into())]);
 }
 
 #[test]
 fn expired_awareness_is_published_as_an_empty_payload() {
-    let mut viewed = viewed_by(Listener::Anonymous);
+    let mut viewed = awareness_with_viewer(Listener::Anonymous);
     viewed.show(None, "1");
-    assert!(viewed.awareness.publish_due(&viewed.hub).is_some());
+    assert!(viewed.awareness.publish_removals_and_expiries(&viewed.hub).is_some());
     viewed.clock.pass(AWARENESS_EXPIRY_MS);
     assert!(viewed.snapshot().is_empty());
-    assert_eq!(viewed.awareness.publish_due(&viewed.hub), None);
+    assert_eq!(viewed.awareness.publish_removals_and_expiries(&viewed.hub), None);
     let received: Vec<_> = viewed.received().into_iter().map(|(_, payload)| payload).collect();
     assert_eq!(received, ["1", ""]);
 }

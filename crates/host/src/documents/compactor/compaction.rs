@@ -68,7 +68,8 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
     let group = shard.group_id();
     reached(Point::CompactionSwap);
     let swapped = shard.group().write_local(|view, writes| {
-        let swap = local::swap_base(&EngineTables(view), group, room, document, from.as_ref(), &base, upto);
+        let swap =
+            local::store_compacted_document(&EngineTables(view), group, room, document, from.as_ref(), &base, upto);
         let Some(changes) = swap.map_err(|reason| EngineError::Foreign(reason.0))? else { return Ok(false) };
         for (key, value) in changes {
             match value {

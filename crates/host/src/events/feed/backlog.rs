@@ -82,7 +82,7 @@ impl Backlog {
 
     /// Returns the revision just before the first buffered event, or `None` if nothing is buffered. All events up to
     /// that revision have been removed for sending.
-    pub fn taken_to(&self) -> Option<Revision> {
+    pub fn revision_before_first_item(&self) -> Option<Revision> {
         self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
     }
 
@@ -161,13 +161,13 @@ mod tests {
         backlog.push_update(large.clone());
         backlog.push_update(update(6, 10));
         assert_eq!(updates(backlog.next()).len(), 1);
-        assert_eq!(backlog.taken_to(), Some(Revision(4)));
+        assert_eq!(backlog.revision_before_first_item(), Some(Revision(4)));
         let mut whole = Vec::new();
         for part in 0..2 {
             let taken = updates(backlog.next());
             let [(5, update)] = &taken[..] else { panic!("{taken:?}") };
             assert_eq!((update.part, update.more), (part, true));
-            assert_eq!(backlog.taken_to(), Some(Revision(4)));
+            assert_eq!(backlog.revision_before_first_item(), Some(Revision(4)));
             whole.extend_from_slice(&update.update);
         }
         let taken = updates(backlog.next());

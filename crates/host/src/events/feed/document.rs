@@ -25,7 +25,7 @@ use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::place::FeedContext;
 use super::turns::{DocumentPermit, DocumentPermits};
-use crate::documents::{self, ClientState, JoinedUpdate, MissingUpdates};
+use crate::documents::{self, ClientState, MissingUpdate, MissingUpdates};
 use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
@@ -70,7 +70,7 @@ impl DocumentFeed {
         wake: Arc<Notify>,
         turns: DocumentPermits,
     ) -> Result<Self, Fault> {
-        refuse_copy_of_former(&at, &path, &vector, after).await?;
+        refuse_copy_of_deleted_or_renamed_document(&at, &path, &vector, after).await?;
         let create = create && at.claims.may_edit(&path);
         let participant = &at.claims.participant;
         let view = documents::open(&at.shard, &at.leading, at.room, &path, create, participant).await?;
@@ -93,7 +93,7 @@ impl DocumentFeed {
 
     pub fn is_pending(&self) -> bool {
         match &self.phase {
-            Phase::Waiting => self.turns.is_free(),
+            Phase::Waiting => self.turns.has_free_permit(),
             Phase::Reading { .. } | Phase::Sending { .. } | Phase::Awareness { .. } => true,
             Phase::Following => self.listening.is_pending(),
         }
@@ -175,8 +175,8 @@ impl DocumentFeed {
         // revision still has them. A subscriber that sends a state vector may have lost them, so it gets them too.
         let by_vector = !self.joined_once && matches!(self.first, ClientState::Vector(_));
         let mut backlog = Backlog::default();
-        for JoinedUpdate { revision, time, participant, session, update, state } in updates {
-            if by_vector || state || !self.at.is_own(session) {
+        for MissingUpdate { revision, time, participant, session, update, state } in updates {
+            if by_vector || state || !self.at.is_subscribers_session(session) {
                 backlog.push_update(Update {
                     revision,
                     time,
@@ -205,7 +205,7 @@ impl DocumentFeed {
             self.cursor = Cursor::at(revision);
             self.joined_once = true;
             let shown = self.at.leading.awareness.snapshot(self.at.room, self.number);
-            let shown = shown.into_iter().filter(|event| !self.at.is_own(event.origin)).collect();
+            let shown = shown.into_iter().filter(|event| !self.at.is_subscribers_session(event.origin)).collect();
             Phase::Awareness { shown, vector }
         } else {
             Phase::Sending { backlog, revision, vector, _turn: turn }
@@ -275,24 +275,33 @@ impl DocumentFeed {
 ///
 /// - A reconnecting editor would recreate the deleted document, or put its text into a new one.
 /// - A resuming client would mix a new document with its old copy.
-async fn refuse_copy_of_former(
+async fn refuse_copy_of_deleted_or_renamed_document(
     at: &FeedContext,
     path: &DocumentPath,
     vector: &Clocks,
     after: Revision,
 ) -> Result<(), Fault> {
-    if !has_copy_of_former(at, path, vector, after)? {
+    if !has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
         return Ok(());
     }
     // Confirm leadership and check again before refusing. A deposed leader may have outdated state, and a wrong refusal
     // would make the editor discard its copy.
     at.shard.read_barrier().await?;
-    if has_copy_of_former(at, path, vector, after)? { Err(Fault::document_gone(path.as_str())) } else { Ok(()) }
+    if has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
+        Err(Fault::copy_of_deleted_document(path.as_str()))
+    } else {
+        Ok(())
+    }
 }
 
 /// True if the subscriber's state vector or revision shows that it holds a copy of a document that was deleted or
 /// renamed from this path.
-fn has_copy_of_former(at: &FeedContext, path: &DocumentPath, vector: &Clocks, after: Revision) -> Result<bool, Fault> {
+fn has_copy_of_deleted_or_renamed_document(
+    at: &FeedContext,
+    path: &DocumentPath,
+    vector: &Clocks,
+    after: Revision,
+) -> Result<bool, Fault> {
     let (tables, group) = (at.shard.tables(), at.shard.group_id());
     if !vector.is_empty() && read::is_copy_of_former_document(&tables, group, at.room, path, vector).map_err(broken)? {
         return Ok(true);
@@ -300,7 +309,7 @@ fn has_copy_of_former(at: &FeedContext, path: &DocumentPath, vector: &Clocks, af
     if after == NO_REVISION {
         return Ok(false);
     }
-    read::followed_former_document(&tables, group, at.room, path, after).map_err(broken)
+    read::watched_document_was_replaced(&tables, group, at.room, path, after).map_err(broken)
 }
 
 enum Followed {

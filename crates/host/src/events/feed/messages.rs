@@ -81,11 +81,11 @@ impl MessagesFeed {
         let mut batch = EventBatch::default();
         stored
             .iter()
-            .filter(|message| !self.at.is_own(message.session))
+            .filter(|message| !self.at.is_subscribers_session(message.session))
             .for_each(|message| batch.push(&encoded(message)));
         match batch.is_empty() {
             // Every message that was read came from the subscriber's own session and was filtered out. More may follow.
-            true if !stored.is_empty() => self.catch_up_later(sent),
+            true if !stored.is_empty() => self.progress_only_element(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
@@ -93,7 +93,7 @@ impl MessagesFeed {
 
     /// Returns an empty batch that only reports the revision reached. Returning here, instead of reading on, limits the
     /// work of one call.
-    fn catch_up_later(&self, sent: Revision) -> Result<Option<Element>, Fault> {
+    fn progress_only_element(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }
 }

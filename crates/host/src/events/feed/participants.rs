@@ -69,7 +69,7 @@ impl PresenceEvents {
             return Ok(Some(self.snapshot(at)));
         }
         if !self.rest.is_empty() {
-            return Ok(Some(self.take_rest()));
+            return Ok(Some(self.next_batch_of_remaining_participants()));
         }
         loop {
             let mut taken = Vec::new();
@@ -104,7 +104,7 @@ impl PresenceEvents {
         EventBatch::of(&[v1::Event { kind: Some(snapshot), ..Default::default() }])
     }
 
-    fn take_rest(&mut self) -> EventBatch {
+    fn next_batch_of_remaining_participants(&mut self) -> EventBatch {
         let mut batch = EventBatch::default();
         while let Some(event) = self.rest.pop_if(|event| batch.is_empty() || batch.len() + event.len() <= ELEMENT_BYTES)
         {

@@ -51,7 +51,7 @@ impl FeedContext {
     }
 
     /// True if `session` is the subscriber's own session.
-    pub(super) fn is_own(&self, session: Option<conclave_types::SessionId>) -> bool {
+    pub(super) fn is_subscribers_session(&self, session: Option<conclave_types::SessionId>) -> bool {
         session.is_some_and(|session| self.listener == Listener::Session(session))
     }
 

@@ -89,7 +89,7 @@ impl RoomFeed {
                 Taken::Ended => return Err(self.at.room_not_found()),
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
-                    let batch = match self.came_into_view(&taken) {
+                    let batch = match self.first_rename_to_allowed_path(&taken) {
                         // A rename made a document visible to this subscriber, which needs the document's content
                         // before the rename event. Send only the events before the rename, then catch up from storage.
                         Some(at) => {
@@ -108,7 +108,7 @@ impl RoomFeed {
 
     /// Returns the index of the first event that makes a document visible to the subscriber: a rename from a path that
     /// it may not open to one that it may.
-    fn came_into_view(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
+    fn first_rename_to_allowed_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open(path);
         let place = taken.iter().position(|event| match &event.about {
             EventSubject::Renamed { from, to } => {
@@ -136,7 +136,7 @@ impl RoomFeed {
         }
         let before = self.cursor.sent();
         let body = backlog.next();
-        let sent = backlog.taken_to().unwrap_or(reading.read_to()).max(before);
+        let sent = backlog.revision_before_first_item().unwrap_or(reading.read_to()).max(before);
         self.cursor = Cursor::at(sent);
         if backlog.is_empty() && reading.is_done() {
             self.phase = Phase::Following;

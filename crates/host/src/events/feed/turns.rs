@@ -22,7 +22,7 @@ impl Default for DocumentPermits {
 }
 
 impl DocumentPermits {
-    pub fn is_free(&self) -> bool {
+    pub fn has_free_permit(&self) -> bool {
         self.0.available_permits() > 0
     }
 

@@ -27,7 +27,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
 /// Adds the readiness endpoint to `routes`. It returns 200 if the host is ready, otherwise 503 with the reason.
-pub fn add_page(mut routes: Routes, missing: watch::Receiver<Option<String>>) -> Routes {
+pub fn add_readiness_endpoint(mut routes: Routes, missing: watch::Receiver<Option<String>>) -> Routes {
     let page = axum::routing::get(move || async move {
         let missing = missing.borrow().clone();
         answer(missing)
@@ -81,7 +81,7 @@ impl Observer {
     fn replicas(&self, table: &ClusterTable) -> BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>> {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
-        let heard = self.heard_nodes();
+        let heard = self.recently_heard_nodes();
         // Ignore an open replica unless the table lists it under this host's current store and with the same id. A
         // replica that the table lists in a lost store counts as missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
@@ -98,7 +98,7 @@ impl Observer {
     }
 
     /// Returns the other hosts that sent a message recently.
-    fn heard_nodes(&self) -> BTreeSet<NodeUuid> {
+    fn recently_heard_nodes(&self) -> BTreeSet<NodeUuid> {
         let now = self.clock.monotonic();
         let readings = self.clocks.readings().into_iter();
         readings.filter(|(_, at)| now.saturating_sub(at.heard) < HEARD_WITHIN).map(|(node, _)| node).collect()

@@ -16,7 +16,7 @@ fn uid(number: u8) -> ParticipantUid {
     ParticipantUid([number; 16])
 }
 
-fn by_session(participant: &str, session: SessionId) -> AttachRequest {
+fn session_attach_request(participant: &str, session: SessionId) -> AttachRequest {
     AttachRequest {
         name: name(participant),
         identity: name(participant.split('#').next().expect("a name")),
@@ -28,8 +28,8 @@ fn by_session(participant: &str, session: SessionId) -> AttachRequest {
     }
 }
 
-fn by_call(participant: &str, uid: Option<ParticipantUid>) -> AttachRequest {
-    AttachRequest { attacher: Attacher::Call(uid), ..by_session(participant, ADA) }
+fn unary_attach_request(participant: &str, uid: Option<ParticipantUid>) -> AttachRequest {
+    AttachRequest { attacher: Attacher::Call(uid), ..session_attach_request(participant, ADA) }
 }
 
 fn with_color(attaching: AttachRequest, color: &str) -> AttachRequest {
@@ -53,7 +53,7 @@ fn over(from: Timestamp) -> Timestamp {
 #[test]
 fn participant_is_present_until_its_lease_expires() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(last_published(&mut room, START), [(ChangeKind::Attached, "ada".into(), 1)]);
     assert_eq!(names(&room, over(START).plus_ms(0).min(START.plus_ms(LEASE_MS))), ["ada"]);
     assert_eq!(room.next(), Some(over(START)));
@@ -64,14 +64,14 @@ fn participant_is_present_until_its_lease_expires() {
     assert!(room.by_name(end, &name("ada")).is_none() && room.by_uid(end, uid(1)).is_none());
     room.expire(end);
     assert_eq!(last_published(&mut room, end), [(ChangeKind::LeaseEnded, "ada".into(), 1)]);
-    assert_eq!(room.take_moved().0, [ADA]);
-    assert!(room.is_forgettable(end.plus_ms(BATCH_INTERVAL_MS)));
+    assert_eq!(room.take_session_lease_changes().0, [ADA]);
+    assert!(room.can_be_dropped(end.plus_ms(BATCH_INTERVAL_MS)));
 }
 
 #[test]
 fn a_renewed_lease_runs_from_its_renewal() {
     let mut room = RoomPresence::default();
-    let ada = room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    let ada = room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     let renewed = START.plus_ms(20_000);
     ada.lease.renew(renewed);
     room.expire(over(START));
@@ -84,8 +84,9 @@ fn a_renewed_lease_runs_from_its_renewal() {
 #[test]
 fn shortening_a_presence_lease_takes_effect_immediately() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
-    room.attach(START, AttachRequest { lease_ms: 5_000, ..by_session("ada", ADA) }, uid(2)).expect("renewed");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, AttachRequest { lease_ms: 5_000, ..session_attach_request("ada", ADA) }, uid(2))
+        .expect("renewed");
     assert_eq!(room.checks.iter().next(), Some(&(START.plus_ms(5_000 + RENEWAL_GRAIN_MS), uid(1))));
     assert_eq!(room.checks.len(), 1);
 }
@@ -93,13 +94,13 @@ fn shortening_a_presence_lease_takes_effect_immediately() {
 #[test]
 fn attaching_again_updates_the_participant_and_keeps_its_uid() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     let later = START.plus_ms(1_000);
-    let same = room.attach(later, by_session("ada", ADA), uid(2)).expect("renewed");
+    let same = room.attach(later, session_attach_request("ada", ADA), uid(2)).expect("renewed");
     assert_eq!((same.uid, same.updated), (uid(1), START));
     assert_eq!(last_published(&mut room, later), [], "a renewal is no change");
-    let red = room.attach(later, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
+    let red = room.attach(later, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!((red.uid, red.created, red.updated), (uid(1), START, later));
     assert_eq!(last_published(&mut room, later), [(ChangeKind::Updated, "ada".into(), 1)]);
 }
@@ -107,10 +108,10 @@ fn attaching_again_updates_the_participant_and_keeps_its_uid() {
 #[test]
 fn a_session_has_one_participant() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     let later = START.plus_ms(1_000);
-    room.attach(later, by_session("ada#phone", ADA), uid(2)).expect("attached under another name");
+    room.attach(later, session_attach_request("ada#phone", ADA), uid(2)).expect("attached under another name");
     assert_eq!(names(&room, later), ["ada#phone"]);
     let moved = [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "ada#phone".into(), 2)];
     assert_eq!(last_published(&mut room, later), moved);
@@ -119,14 +120,14 @@ fn a_session_has_one_participant() {
 #[test]
 fn attaching_under_a_name_in_use_is_refused() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     let refused = [
-        by_session("ada", BOB),
-        by_call("ada", None),
-        by_call("ada", Some(uid(9))),
+        session_attach_request("ada", BOB),
+        unary_attach_request("ada", None),
+        unary_attach_request("ada", Some(uid(9))),
         // Even `replace` cannot take a name from another identity. Two identities can want the same name: tokens named
         // `a` and `a#x` may both attach as `a#x`.
-        AttachRequest { identity: name("eve"), replace: true, ..by_session("ada", BOB) },
+        AttachRequest { identity: name("eve"), replace: true, ..session_attach_request("ada", BOB) },
     ];
     for attaching in refused {
         assert_eq!(room.attach(START, attaching, uid(2)).err(), Some(AttachError::NameHeld));
@@ -137,21 +138,22 @@ fn attaching_under_a_name_in_use_is_refused() {
 #[test]
 fn refused_attach_keeps_the_callers_existing_participant() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada#1", ADA), uid(1)).expect("attached");
-    room.attach(START, by_session("ada#2", BOB), uid(2)).expect("attached");
-    assert_eq!(room.attach(START, by_session("ada#2", ADA), uid(3)).err(), Some(AttachError::NameHeld));
+    room.attach(START, session_attach_request("ada#1", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada#2", BOB), uid(2)).expect("attached");
+    assert_eq!(room.attach(START, session_attach_request("ada#2", ADA), uid(3)).err(), Some(AttachError::NameHeld));
     assert_eq!(names(&room, START), ["ada#1", "ada#2"]);
 }
 
 #[test]
 fn the_same_identity_may_take_a_name_over() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
-    room.take_moved();
+    room.take_session_lease_changes();
     let later = START.plus_ms(1_000);
-    room.attach(later, AttachRequest { replace: true, ..by_session("ada", BOB) }, uid(2)).expect("taken over");
-    let (departed, arrived) = room.take_moved();
+    room.attach(later, AttachRequest { replace: true, ..session_attach_request("ada", BOB) }, uid(2))
+        .expect("taken over");
+    let (departed, arrived) = room.take_session_lease_changes();
     assert_eq!((departed, arrived[0].0), (vec![ADA], BOB));
     let changes = room.changes(later);
     assert!(changes.iter().all(|change| change.by == Some(BOB)), "the one who lost the name is told");
@@ -165,20 +167,23 @@ fn the_same_identity_may_take_a_name_over() {
 #[test]
 fn unary_attach_renews_by_uid_and_reattaches_after_expiry() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_call("ada", None), uid(1)).expect("attached");
+    room.attach(START, unary_attach_request("ada", None), uid(1)).expect("attached");
     let later = START.plus_ms(20_000);
-    let renewed = room.attach(later, by_call("ada", Some(uid(1))), uid(2)).expect("renewed");
+    let renewed = room.attach(later, unary_attach_request("ada", Some(uid(1))), uid(2)).expect("renewed");
     assert_eq!(renewed.uid, uid(1));
     assert_eq!(names(&room, over(START)), ["ada"]);
-    let back = room.attach(over(later), by_call("ada", Some(uid(1))), uid(3)).expect("attached anew");
+    let back = room.attach(over(later), unary_attach_request("ada", Some(uid(1))), uid(3)).expect("attached anew");
     assert_eq!((back.uid, back.created), (uid(3), over(later)));
 }
 
 #[test]
 fn participant_uid_cannot_be_used_by_another_identity() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_call("ada", None), uid(1)).expect("attached");
-    assert_eq!(room.attach(START, by_call("bob", Some(uid(1))), uid(2)).err(), Some(AttachError::UidForeign));
+    room.attach(START, unary_attach_request("ada", None), uid(1)).expect("attached");
+    assert_eq!(
+        room.attach(START, unary_attach_request("bob", Some(uid(1))), uid(2)).err(),
+        Some(AttachError::UidForeign)
+    );
     assert_eq!(room.detach(START, &name("ada"), &name("bob"), Some(uid(1)), None), Err(NotAttached));
     assert_eq!(names(&room, START), ["ada"]);
 }
@@ -187,14 +192,14 @@ fn participant_uid_cannot_be_used_by_another_identity() {
 fn detaching_needs_the_session_or_the_uid() {
     let mut room = RoomPresence::default();
     let ada = name("ada");
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(room.detach(START, &ada, &ada, None, None), Err(NotAttached));
     assert_eq!(room.detach(START, &ada, &ada, None, Some(BOB)), Err(NotAttached));
     assert_eq!(room.detach(START, &ada, &ada, Some(uid(2)), Some(ADA)), Err(NotAttached));
     assert_eq!(room.detach(START, &name("bob"), &ada, None, Some(ADA)), Err(NotAttached));
     assert_eq!(room.detach(START, &ada, &ada, None, Some(ADA)), Ok(()));
     assert_eq!(room.detach(START, &ada, &ada, None, Some(ADA)), Err(NotAttached));
-    room.attach(START, by_session("ada", ADA), uid(3)).expect("attached again");
+    room.attach(START, session_attach_request("ada", ADA), uid(3)).expect("attached again");
     assert_eq!(room.detach(START, &ada, &ada, Some(uid(3)), None), Ok(()));
 }
 
@@ -204,16 +209,16 @@ fn participant_limit_refuses_only_new_participants() {
     let attach = |room: &mut RoomPresence, number: usize, at| {
         let session = SessionId((number as u128).to_be_bytes());
         let fresh = ParticipantUid((number as u128).to_be_bytes());
-        room.attach(at, by_session(&format!("p{number}"), session), fresh)
+        room.attach(at, session_attach_request(&format!("p{number}"), session), fresh)
     };
     for number in 0..MAX_PARTICIPANTS {
         attach(&mut room, number, START).expect("room for one more");
     }
     assert_eq!(attach(&mut room, MAX_PARTICIPANTS, START).err(), Some(AttachError::Limit));
     attach(&mut room, 0, START).expect("renewed");
-    let renamed = by_session("other", SessionId(0_u128.to_be_bytes()));
+    let renamed = session_attach_request("other", SessionId(0_u128.to_be_bytes()));
     room.attach(START, renamed, uid(255)).expect("under another name");
-    let replacing = AttachRequest { replace: true, ..by_session("p1", ADA) };
+    let replacing = AttachRequest { replace: true, ..session_attach_request("p1", ADA) };
     room.attach(START, replacing, uid(254)).expect("in another's place");
     assert_eq!(room.present(START, None).count(), MAX_PARTICIPANTS);
     // Expired participants do not count toward the limit, even before they are removed.
@@ -223,12 +228,12 @@ fn participant_limit_refuses_only_new_participants() {
 #[test]
 fn rapid_presence_changes_are_coalesced_into_ten_batches_per_second() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(last_published(&mut room, START).len(), 1);
     let mut batches = Vec::new();
     for ms in 1..=1_000 {
         let now = START.plus_ms(ms);
-        room.attach(now, with_color(by_session("ada", ADA), &ms.to_string()), uid(2)).expect("changed");
+        room.attach(now, with_color(session_attach_request("ada", ADA), &ms.to_string()), uid(2)).expect("changed");
         let changes = room.changes(now);
         if let [change] = &changes[..] {
             assert_eq!(change.participant.attributes["color"], ms.to_string());
@@ -242,18 +247,18 @@ fn rapid_presence_changes_are_coalesced_into_ten_batches_per_second() {
 fn change_reverted_within_a_batch_is_not_published() {
     let mut room = RoomPresence::default();
     let (ada, bob) = (name("ada"), name("bob"));
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     // A participant attaches and detaches.
-    room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
+    room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
     // An attribute is changed and changed back.
-    room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
-    room.attach(START, by_session("ada", ADA), uid(3)).expect("changed back");
+    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
+    room.attach(START, session_attach_request("ada", ADA), uid(3)).expect("changed back");
     assert!(room.unpublished.is_empty());
     // Detaching and re-attaching creates a new participant, so both changes are published.
     room.detach(START, &ada, &ada, None, Some(ADA)).expect("detached");
-    room.attach(START, by_session("ada", ADA), uid(4)).expect("attached again");
+    room.attach(START, session_attach_request("ada", ADA), uid(4)).expect("attached again");
     let now = START.plus_ms(BATCH_INTERVAL_MS);
     assert_eq!(
         last_published(&mut room, now),
@@ -264,11 +269,11 @@ fn change_reverted_within_a_batch_is_not_published() {
 #[test]
 fn lease_expiry_is_published_even_if_the_session_reattaches_at_once() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     let end = over(START);
     // The session re-attaches before the expiry is published.
-    room.attach(end, by_session("ada", ADA), uid(2)).expect("attached anew");
+    room.attach(end, session_attach_request("ada", ADA), uid(2)).expect("attached anew");
     assert_eq!(
         last_published(&mut room, end),
         [(ChangeKind::LeaseEnded, "ada".into(), 1), (ChangeKind::Attached, "ada".into(), 2)]
@@ -282,12 +287,12 @@ fn shown(room: &RoomPresence, listener: Option<SessionId>) -> Vec<(String, u8)> 
 #[test]
 fn new_watcher_gets_the_last_published_participants() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     // Bob attaches and Ada changes an attribute, but neither change is published yet. A new watcher's snapshot must
     // omit both: if they were undone before the next batch, no event would correct the snapshot.
-    room.attach(START, by_session("bob", BOB), uid(2)).expect("attached");
-    room.attach(START, with_color(by_session("ada", ADA), "red"), uid(3)).expect("changed");
+    room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
+    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     assert!(room.last_published(None).all(|attached| attached.attributes.is_empty()));
     // Ada leaves. New watchers still see her, because her departure is not published yet.
@@ -304,16 +309,16 @@ fn new_watcher_gets_the_last_published_participants() {
 #[test]
 fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     let mut room = RoomPresence::default();
-    room.attach(START, by_session("ada", ADA), uid(1)).expect("attached");
+    room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(shown(&room, Some(ADA)), [("ada".into(), 1)]);
     last_published(&mut room, START);
-    room.attach(START, with_color(by_session("ada", ADA), "red"), uid(2)).expect("changed");
+    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(2)).expect("changed");
     assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
     // Bob's session takes the name "ada". Ada's snapshot must be empty: she will get an event for Bob's attach, but
     // none for her own departure.
-    let bob = AttachRequest { name: name("ada"), ..by_session("bob", BOB) };
+    let bob = AttachRequest { name: name("ada"), ..session_attach_request("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);
     assert_eq!(shown(&room, Some(BOB)), [("ada".into(), 3)]);

@@ -81,7 +81,7 @@ mod tests {
 
     /// Simulates two sends that are `interval` apart. Returns the resulting state and the time at which the second
     /// send's log entry completed.
-    fn after_sends(interval: Duration, entry: Duration) -> (Anticipation, Instant) {
+    fn state_after_two_sends(interval: Duration, entry: Duration) -> (Anticipation, Instant) {
         let (mut anticipation, first) = (Anticipation::default(), Instant::now());
         anticipation.send_arrived(first);
         anticipation.send_arrived(first + interval);
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn lease_waits_for_a_send_that_is_due_soon() {
-        let (mut anticipation, now) = after_sends(6 * MS, 3 * MS);
+        let (mut anticipation, now) = state_after_two_sends(6 * MS, 3 * MS);
         assert_eq!(anticipation.wait_until(now), Some(now + 6 * MS));
         assert_eq!(anticipation.wait_until(now + MS), Some(now + 6 * MS), "later commands do not extend the wait");
         assert_eq!(anticipation.wait_until(now + 6 * MS), None);
@@ -100,22 +100,22 @@ mod tests {
     #[test]
     fn lease_does_not_wait_when_sends_are_rare_or_have_stopped() {
         assert_eq!(Anticipation::default().wait_until(Instant::now()), None);
-        let (mut rare, now) = after_sends(50 * MS, 3 * MS);
+        let (mut rare, now) = state_after_two_sends(50 * MS, 3 * MS);
         assert_eq!(rare.wait_until(now), None);
-        let (mut stopped, now) = after_sends(6 * MS, 3 * MS);
+        let (mut stopped, now) = state_after_two_sends(6 * MS, 3 * MS);
         assert_eq!(stopped.wait_until(now + 50 * MS), None);
     }
 
     #[test]
     fn lease_waits_at_most_max_wait_for_a_send_even_with_a_slow_disk() {
-        let (mut anticipation, now) = after_sends(1_001 * MS, 1_000 * MS);
+        let (mut anticipation, now) = state_after_two_sends(1_001 * MS, 1_000 * MS);
         assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
     }
 
     /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited for the
     /// next send.
     fn waits(is_in_vain: impl Fn(usize) -> bool) -> usize {
-        let (mut anticipation, mut now) = after_sends(3 * MS, MS);
+        let (mut anticipation, mut now) = state_after_two_sends(3 * MS, MS);
         let mut waits = 0;
         for _ in 0..1_000 {
             if let Some(until) = anticipation.wait_until(now + MS / 2) {

@@ -43,7 +43,7 @@ async fn each_server_side_edit_is_one_update_and_merges_with_a_yjs_editors_chang
     let bold = v1::TextEdit { position: Some(2), delete_units: 5, insert: "HELLO".into() };
     let second = ada.edit_text(vec![bold]).await.unwrap();
     assert_eq!(second, first + 2, "an update each");
-    opened.until_text(&mut editor, "> HELLO world").await;
+    opened.apply_updates_until_text_is(&mut editor, "> HELLO world").await;
     ada.patch(r#"[{"op":"add","path":"/board","value":{"n":1}},{"op":"test","path":"/board/n","value":1}]"#)
         .await
         .unwrap();
@@ -128,7 +128,7 @@ async fn invalid_edit_names_the_field_and_changes_nothing() {
 async fn read_only_token_cannot_edit_or_patch_a_document() {
     let (cluster, ada) = lab().await;
     ada.edit_text(vec![append("text")]).await.unwrap();
-    let sync = SyncRights::Paths([SyncPath { pattern: "*".into(), read_only: true }].into());
+    let sync = PathRights::Paths([GrantedPath { pattern: "*".into(), read_only: true }].into());
     let reader = ada.claiming(Claims { rights: Rights { sync, ..Default::default() }, ..cluster.claims("bob") });
     assert_eq!(refusal(reader.edit_text(vec![append("x")]).await), ErrorReason::ScopeMissing);
     assert_eq!(refusal(reader.patch("[]").await), ErrorReason::ScopeMissing);

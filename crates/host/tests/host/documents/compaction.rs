@@ -40,7 +40,7 @@ impl Held<'_> {
     }
 
     /// True if the host still stores the document's base or any of its updates.
-    fn is_held(&self, host: usize) -> bool {
+    fn stores_document_data(&self, host: usize) -> bool {
         let tables = Tables(self.cluster.engine(host));
         let updates = read::document_updates(&tables, self.group, self.room, NUMBER, Revision(0), 1, usize::MAX);
         self.header(host).is_some() || !updates.expect("readable").is_empty()
@@ -48,7 +48,7 @@ impl Held<'_> {
 }
 
 /// Pushes enough updates to trigger a document compaction.
-async fn write_much(ada: &Caller, author: &mut Replica, letter: &str) {
+async fn push_enough_to_trigger_compaction(ada: &Caller, author: &mut Replica, letter: &str) {
     for _ in 0..5 {
         ada.push(NOTES, author.insert(TEXT, 3, &letter.repeat(20_000)).unwrap()).await.unwrap();
     }
@@ -60,7 +60,7 @@ async fn compacted(cluster: &Cluster) -> (Held<'_>, Caller, Replica) {
     let held = Held { cluster, group: cluster.shard_of("lab").group(), room };
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "begin").unwrap()).await.unwrap();
-    write_much(&ada, &mut author, "a").await;
+    push_enough_to_trigger_compaction(&ada, &mut author, "a").await;
     for host in 0..3 {
         eventually("a base on every replica", || held.header(host).is_some()).await;
     }
@@ -97,7 +97,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
-    let (ada, _) = cluster.at_any_leader("lab", "ada", async |caller| caller.get_room("lab").await).await;
+    let (ada, _) = cluster.retry_on_current_leader("lab", "ada", async |caller| caller.get_room("lab").await).await;
     assert_same(&ada.read_document(NOTES).await, &author, "by no vector, at the next leader");
     let mut early = replica(4);
     early.apply(&replica(5).insert(TEXT, 0, "of its own ").unwrap()).unwrap();
@@ -111,7 +111,7 @@ async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state(
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, mut author) = compacted(&cluster).await;
     let first = [0, 1, 2].map(|host| held.header(host).unwrap().base_revision);
-    write_much(&ada, &mut author, "b").await;
+    push_enough_to_trigger_compaction(&ada, &mut author, "b").await;
     for (host, first) in first.into_iter().enumerate() {
         eventually("another base", || held.header(host).unwrap().base_revision > first).await;
     }
@@ -137,7 +137,7 @@ async fn deleted_documents_data_is_removed_from_all_replicas() {
     let (held, ada, _) = compacted(&cluster).await;
     ada.delete_document(NOTES).await.unwrap();
     for host in 0..3 {
-        eventually("nothing is left of it", || !held.is_held(host)).await;
+        eventually("nothing is left of it", || !held.stores_document_data(host)).await;
     }
 }
 
@@ -147,6 +147,6 @@ async fn deleting_a_room_removes_its_document_data_from_all_replicas() {
     let (held, ada, _) = compacted(&cluster).await;
     ada.delete_room("lab").await.unwrap();
     for host in 0..3 {
-        eventually("nothing is left of it", || !held.is_held(host)).await;
+        eventually("nothing is left of it", || !held.stores_document_data(host)).await;
     }
 }

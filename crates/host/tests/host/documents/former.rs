@@ -13,7 +13,7 @@ const ELSEWHERE: &str = "rooms/lab/documents/notes/elsewhere";
 const EDITOR: u64 = 7_000;
 
 /// Calls [`lab`], then waits for the feature level at which rooms remember deleted and renamed documents.
-async fn remembering_lab() -> (Cluster, Caller) {
+async fn lab_at_latest_feature_level() -> (Cluster, Caller) {
     let (cluster, ada) = lab().await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the newest feature level", is_newest).await;
@@ -48,7 +48,7 @@ fn have_common_client(one: &Replica, other: &Replica) -> bool {
 
 #[tokio::test]
 async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
-    let (_cluster, ada) = remembering_lab().await;
+    let (_cluster, ada) = lab_at_latest_feature_level().await;
     for (way, text) in [("deleted", "new"), ("renamed", "new"), ("replaced", "other new")] {
         let document = format!("rooms/lab/documents/{way}");
         let elsewhere = format!("{document}-elsewhere");
@@ -73,7 +73,7 @@ async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
 
 #[tokio::test]
 async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
-    let (_cluster, ada) = remembering_lab().await;
+    let (_cluster, ada) = lab_at_latest_feature_level().await;
     ada.append_text(NOTES, "old").await;
     let copy = ada.read_document(NOTES).await;
     ada.delete_room("lab").await.unwrap();
@@ -93,7 +93,7 @@ async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
 
 #[tokio::test]
 async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
-    let (_cluster, ada) = remembering_lab().await;
+    let (_cluster, ada) = lab_at_latest_feature_level().await;
     let mut old = replica(EDITOR);
     ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
     assert!(ada.open_with_copy(NOTES, &old).await.is_ok(), "it is there");
@@ -113,7 +113,7 @@ async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
 
 #[tokio::test]
 async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
-    let (_cluster, ada) = remembering_lab().await;
+    let (_cluster, ada) = lab_at_latest_feature_level().await;
     let (mut old, mut new) = (replica(EDITOR), replica(EDITOR + 1));
     let cursor = ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
     ada.push(NOTES, old.insert(TEXT, 3, " text").unwrap()).await.unwrap();
@@ -138,7 +138,7 @@ async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
 
 #[tokio::test]
 async fn pushed_copy_recreates_a_deleted_document_only_with_create_set() {
-    let (_cluster, ada) = remembering_lab().await;
+    let (_cluster, ada) = lab_at_latest_feature_level().await;
     let update = replica(EDITOR).insert(TEXT, 0, "old").unwrap();
     let request = v1::PushUpdateRequest { request_id: "first".into(), ..push_request(NOTES, update.clone()) };
     let push = async |request: &v1::PushUpdateRequest| -> Result<u64, Status> {

@@ -21,7 +21,7 @@ impl Caller {
     }
 
     /// Reads the remaining pages. Returns the complete JSON and the number of pages read.
-    async fn read_on(&self, mut request: v1::DescribeDocumentRequest, mut json: String) -> (String, u32) {
+    async fn read_remaining_pages(&self, mut request: v1::DescribeDocumentRequest, mut json: String) -> (String, u32) {
         let mut pages = 0;
         while !request.page_token.is_empty() {
             let page = self.read(request.clone()).await.unwrap();
@@ -66,11 +66,11 @@ async fn json_pages_show_one_revision_despite_concurrent_writes_and_reads() {
     ada.push(NOTES, author.insert(TEXT, 0, "later ").unwrap()).await.unwrap();
     // Another reader's request evicts the JSON that the host has cached.
     let other = ada.read(first_page(2_048)).await.unwrap();
-    let (json, pages) = ada.read_on(request, page.json).await;
+    let (json, pages) = ada.read_remaining_pages(request, page.json).await;
     assert_eq!((json, pages), (expected, 7));
 
     let request = v1::DescribeDocumentRequest { page_token: other.next_page_token, ..first_page(0) };
-    let (json, pages) = ada.read_on(request, other.json).await;
+    let (json, pages) = ada.read_remaining_pages(request, other.json).await;
     assert_eq!((json, pages), (ada.describe(NOTES).await.unwrap().json, 1));
 }
 
@@ -87,7 +87,7 @@ async fn oversized_json_is_refused_with_a_hint_and_can_be_read_in_pages() {
     let page = ada.read(first_page(u32::MAX)).await.unwrap();
     assert!(page.json.len() == MAX_JSON_BYTES && page.encoded_len() <= STOCK_MESSAGE_BYTES);
     let request = v1::DescribeDocumentRequest { page_token: page.next_page_token, ..first_page(u32::MAX) };
-    let (json, pages) = ada.read_on(request, page.json).await;
+    let (json, pages) = ada.read_remaining_pages(request, page.json).await;
     let json: Value = serde_json::from_str(&json).unwrap();
     assert_eq!((json[TEXT].as_str().map(str::len), pages), (Some(9 * 500_000), 1));
 }

@@ -12,10 +12,10 @@ use crate::cluster::{ClusterConfig, THREE_HOSTS};
 
 impl Caller {
     async fn save(&self, label: &str) -> Result<u64, Status> {
-        self.save_as(label, "").await
+        self.create_labeled_version(label, "").await
     }
 
-    async fn save_as(&self, label: &str, request_id: &str) -> Result<u64, Status> {
+    async fn create_labeled_version(&self, label: &str, request_id: &str) -> Result<u64, Status> {
         let (name, label, request_id) = (NOTES.into(), label.into(), request_id.into());
         let request = self.request(v1::CreateDocumentVersionRequest { name, label, request_id });
         Ok(self.documents().create_document_version(request).await?.into_inner().version)
@@ -53,10 +53,10 @@ async fn version_keeps_the_content_from_when_it_was_saved() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "the first draft").unwrap()).await.unwrap();
-    let first = ada.save_as("draft", "s1").await.unwrap();
+    let first = ada.create_labeled_version("draft", "s1").await.unwrap();
     ada.push(NOTES, author.delete(TEXT, 4, 5).unwrap()).await.unwrap();
     ada.push(NOTES, author.insert(TEXT, 4, "second").unwrap()).await.unwrap();
-    assert_eq!(ada.save_as("draft", "s1").await.unwrap(), first, "made once");
+    assert_eq!(ada.create_labeled_version("draft", "s1").await.unwrap(), first, "made once");
     let second = ada.save("").await.unwrap();
 
     assert_eq!(ada.json_at(first).await.unwrap(), r#"{"text":"the first draft"}"#);
@@ -130,7 +130,7 @@ async fn restore_merges_with_concurrent_edits() {
     ada.sync_replica(NOTES, &mut two).await;
     assert_eq!(one.text(TEXT), two.text(TEXT));
     assert!(["One.Two.", "Two.One."].map(|end| format!("First line.\nSecond line.\n{end}")).contains(&one.text(TEXT)));
-    opened.until_text(&mut reader, &one.text(TEXT)).await;
+    opened.apply_updates_until_text_is(&mut reader, &one.text(TEXT)).await;
 
     let again = ada.restore(Target::Version(saved), "r1").await.unwrap();
     assert_eq!(again, restored, "the same request does nothing more to what was typed since");
@@ -207,7 +207,7 @@ async fn document_versions_survive_the_loss_of_the_leader_that_created_them() {
 async fn edited_document_gets_an_automatic_version() {
     let soon = ClusterConfig { version_interval: Some(Duration::from_millis(1)), ..ONE_HOST };
     let cluster = Cluster::start(soon).await;
-    let ada = cluster.at_leader("lab", "ada").await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "kept").unwrap()).await.unwrap();
@@ -234,7 +234,7 @@ async fn invalid_version_request_names_the_field() {
     let field = |status: Status| metadata_of(&status).remove("field").unwrap_or_default();
     assert_eq!(field(ada.save(&"x".repeat(257)).await.unwrap_err()), "label");
     assert_eq!(field(ada.save("two\nlines").await.unwrap_err()), "label");
-    assert_eq!(field(ada.save_as("", &"x".repeat(65)).await.unwrap_err()), "request_id");
+    assert_eq!(field(ada.create_labeled_version("", &"x".repeat(65)).await.unwrap_err()), "request_id");
     assert_eq!(field(ada.delete_version(0).await.unwrap_err()), "version");
     assert_eq!(field(ada.diff(0, saved).await.unwrap_err()), "from_version");
     assert_eq!(field(ada.restore(Target::Version(0), "").await.unwrap_err()), "version");
@@ -249,7 +249,7 @@ async fn invalid_version_request_names_the_field() {
         assert_eq!(refused, ErrorReason::VersionNotFound);
     }
 
-    let sync = SyncRights::Paths([SyncPath { pattern: "*".into(), read_only: true }].into());
+    let sync = PathRights::Paths([GrantedPath { pattern: "*".into(), read_only: true }].into());
     let reader = ada.claiming(Claims { rights: Rights { sync, ..Default::default() }, ..cluster.claims("bob") });
     assert_eq!((reader.versions().await.len(), reader.diff(saved, 0).await.unwrap().patch.as_str()), (1, "[]"));
     assert!(reader.json_at(saved).await.is_ok());

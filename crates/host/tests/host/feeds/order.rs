@@ -276,7 +276,8 @@ async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
     let token = reader.token().clone();
-    let (_, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
+    let (_, resumed) =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
     resumed.ask_for_subscription(0, 1, subscribe(LOG, *seen.last().unwrap()));
     seen.extend(revisions(&resumed.until_live(1).await));

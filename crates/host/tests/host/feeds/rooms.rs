@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_auth::{Claims, PathPattern, Rights, SyncPath, SyncRights};
+use conclave_auth::{Claims, GrantedPath, PathPattern, PathRights, Rights};
 use conclave_document::Replica;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::event::Kind;
@@ -66,7 +66,7 @@ pub fn name(path: &str) -> String {
 
 /// Reduces live events to what a later reader gets from storage: only the latest state of each queue, and no updates of
 /// deleted documents.
-fn as_history(events: &[v1::Event]) -> Vec<v1::Event> {
+fn expected_stored_events(events: &[v1::Event]) -> Vec<v1::Event> {
     let mut history: Vec<v1::Event> = Vec::new();
     for event in events {
         match &event.kind {
@@ -148,7 +148,11 @@ async fn stored_room_history_matches_live_events_from_any_revision() {
             let (history, reached) = watched(&ada, after).await;
             assert_eq!(reached, last);
             let expected: Vec<_> = live.iter().filter(|event| event.revision > after).cloned().collect();
-            assert_eq!(as_history(&history), as_history(&expected), "seed {seed} after {after}");
+            assert_eq!(
+                expected_stored_events(&history),
+                expected_stored_events(&expected),
+                "seed {seed} after {after}"
+            );
         }
     }
 }
@@ -172,8 +176,8 @@ async fn watcher_sees_only_allowed_paths_and_gets_full_content_of_a_document_ren
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
-    let public = SyncPath { pattern: PathPattern::Prefix("public/".into()), read_only: true };
-    let rights = Rights { sync: SyncRights::Paths(vec![public]), ..Rights::default() };
+    let public = GrantedPath { pattern: PathPattern::Prefix("public/".into()), read_only: true };
+    let rights = Rights { sync: PathRights::Paths(vec![public]), ..Rights::default() };
     let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
     let mut live = guest.begin("lab").await.unwrap();
     assert!(live.follow(1, 1, LAB, 0).await.is_empty());

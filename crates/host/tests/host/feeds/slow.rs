@@ -26,12 +26,12 @@ async fn slow_subscriber_gets_every_event_once_and_blocks_no_other_client() {
     }
     let author = tokio::spawn(async move { author.post_many(1..=MANY, BODY_BYTES).await });
     let (mut log, mut room) = (Vec::new(), Vec::new());
-    take_all(&mut quick, MANY as usize, &mut log, &mut room).await;
+    read_revisions_of_both_subscriptions(&mut quick, MANY as usize, &mut log, &mut room).await;
     let posted = timeout(PATIENCE, author).await.expect("the author is blocked").unwrap();
     assert!(log == posted && room == posted, "{}", differences(&log, &room, &posted));
 
     let (mut log, mut room) = (Vec::new(), Vec::new());
-    take_all(&mut slow, MANY as usize, &mut log, &mut room).await;
+    read_revisions_of_both_subscriptions(&mut slow, MANY as usize, &mut log, &mut room).await;
     assert!(log == posted && room == posted, "{}", differences(&log, &room, &posted));
 }
 
@@ -41,7 +41,12 @@ fn differences(log: &[u64], room: &[u64], posted: &[u64]) -> String {
     format!("(seen, posted) first differ at {:?} in the log and {:?} in the room", first(log), first(room))
 }
 
-async fn take_all(stream: &mut crate::calls::Stream, count: usize, log: &mut Vec<u64>, room: &mut Vec<u64>) {
+async fn read_revisions_of_both_subscriptions(
+    stream: &mut crate::calls::Stream,
+    count: usize,
+    log: &mut Vec<u64>,
+    room: &mut Vec<u64>,
+) {
     while log.len() < count || room.len() < count {
         let frame = stream.next().await.unwrap();
         let Some(Body::EventBatch(batch)) = frame.body else { panic!("{frame:?}") };

@@ -15,7 +15,7 @@ use crate::cluster::eventually;
 const WORKER: &str = "worker";
 
 /// Creates a queue as [`with_queue`] does, and waits until the cluster uses the latest feature level.
-async fn with_attempts(max_attempts: u32) -> (Cluster, Caller) {
+async fn queue_with_max_attempts(max_attempts: u32) -> (Cluster, Caller) {
     let (cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() }).await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the newest feature level", is_newest).await;
@@ -24,14 +24,14 @@ async fn with_attempts(max_attempts: u32) -> (Cluster, Caller) {
 
 impl Caller {
     /// Makes a request with a stream name, as a gateway does.
-    fn on_stream<T>(&self, stream: &str, message: T) -> tonic::Request<T> {
+    fn request_with_stream_name<T>(&self, stream: &str, message: T) -> tonic::Request<T> {
         let mut request = self.request(message);
         request.metadata_mut().insert(STREAM_HEADER, stream.parse().unwrap());
         request
     }
 
     async fn start_worker(&self, stream: &str, window: u32) -> Consuming {
-        let request = self.on_stream(stream, consume(WORKER, window));
+        let request = self.request_with_stream_name(stream, consume(WORKER, window));
         Consuming::begin(self.queues().consume_items(request).await.unwrap().into_inner()).await.unwrap()
     }
 
@@ -39,12 +39,12 @@ impl Caller {
     async fn crash(&self, stream: &str, consuming: Consuming) {
         drop(consuming);
         let request = ReportDisconnectRequest { parent: JOBS.into(), consumer: WORKER.into() };
-        self.consumers().report_disconnect(self.on_stream(stream, request)).await.unwrap();
+        self.consumers().report_disconnect(self.request_with_stream_name(stream, request)).await.unwrap();
     }
 
     /// Restarts a worker after each crash until the queue is empty. Returns the processed bodies in order, and the
     /// number of crashes that each poison item caused.
-    async fn empty_queue(&self, window: u32) -> (Vec<String>, BTreeMap<String, u32>) {
+    async fn process_queue_until_empty(&self, window: u32) -> (Vec<String>, BTreeMap<String, u32>) {
         let (mut done, mut crashes) = (Vec::new(), BTreeMap::new());
         for start in 0..100 {
             let stream = format!("start {start}");
@@ -81,7 +81,7 @@ impl Caller {
 
     /// Returns the body and attempts of each dead letter.
     async fn dead(&self) -> Vec<(String, u32)> {
-        let letters = self.receive(up_to(DEAD, 100)).await.unwrap();
+        let letters = self.receive(receive_request_for_up_to(DEAD, 100)).await.unwrap();
         let attempts = letters.iter().map(|letter| letter.dead_letter.as_ref().unwrap().attempts);
         bodies(&letters).into_iter().map(str::to_owned).zip(attempts).collect()
     }
@@ -95,9 +95,9 @@ impl Caller {
 
 #[tokio::test]
 async fn worker_limited_to_one_delivery_processes_other_items_between_crashes() {
-    let (_cluster, ada) = with_attempts(3).await;
+    let (_cluster, ada) = queue_with_max_attempts(3).await;
     ada.send(batch(JOBS, ["one", "deadly", "two", "three"].map(item).to_vec())).await.unwrap();
-    let (done, crashes) = ada.empty_queue(1).await;
+    let (done, crashes) = ada.process_queue_until_empty(1).await;
     assert_eq!(done, ["one", "two", "three"]);
     assert_eq!(crashes, BTreeMap::from([("deadly".to_owned(), 3)]));
     assert_eq!(ada.dead().await, [("deadly".to_owned(), 3)]);
@@ -105,10 +105,10 @@ async fn worker_limited_to_one_delivery_processes_other_items_between_crashes() 
 
 #[tokio::test]
 async fn only_items_that_crash_the_worker_are_dead_lettered() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     let all = ["1", "2", "deadly 3", "4", "5", "6", "7", "deadly 8", "9", "10"];
     ada.send(batch(JOBS, all.map(item).to_vec())).await.unwrap();
-    let (mut done, crashes) = ada.empty_queue(10).await;
+    let (mut done, crashes) = ada.process_queue_until_empty(10).await;
     done.sort_by_key(|body| body.parse::<u32>().unwrap());
     assert_eq!(done, ["1", "2", "4", "5", "6", "7", "9", "10"]);
     // Item 3 crashes the worker twice. The first crash does not count against it, because the worker held several items
@@ -121,10 +121,10 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
 
 #[tokio::test]
 async fn items_of_a_group_stay_in_order_across_worker_crashes() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     let all = [("a", "deadly a"), ("a", "a2"), ("b", "b1"), ("b", "b2"), ("a", "a3"), ("b", "b3")];
-    ada.send(batch(JOBS, all.map(|(group, body)| of_group(group, body)).to_vec())).await.unwrap();
-    let (done, _) = ada.empty_queue(10).await;
+    ada.send(batch(JOBS, all.map(|(group, body)| item_in_group(group, body)).to_vec())).await.unwrap();
+    let (done, _) = ada.process_queue_until_empty(10).await;
     for group in ["a", "b"] {
         let of_group: Vec<_> = done.iter().filter(|body| body.starts_with(group)).collect();
         assert!(of_group.is_sorted(), "{done:?}");
@@ -135,7 +135,7 @@ async fn items_of_a_group_stay_in_order_across_worker_crashes() {
 
 #[tokio::test]
 async fn unreported_crash_counts_no_failed_attempt_but_a_reported_crash_does() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     assert_eq!(ids(&first.take(1).await), [(1, 1)]);
@@ -150,7 +150,7 @@ async fn unreported_crash_counts_no_failed_attempt_but_a_reported_crash_does() {
 
 #[tokio::test]
 async fn late_disconnect_report_of_an_older_stream_is_ignored() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     first.take(1).await;
@@ -162,7 +162,7 @@ async fn late_disconnect_report_of_an_older_stream_is_ignored() {
 
 #[tokio::test]
 async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
-    let (mut cluster, ada) = with_attempts(1).await;
+    let (mut cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let taken = ada.start_worker("1f", 3).await.take(3).await;
     for _ in 0..2 {
@@ -171,15 +171,15 @@ async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
         cluster.start_host(0).await;
         cluster.next_leader("lab", term).await;
         cluster.active(0).await;
-        let ada = cluster.at_leader("lab", "ada").await;
+        let ada = cluster.caller_at_leader("lab", "ada").await;
         assert_eq!(ids(&ada.start_worker("1f", 3).await.held), ids(&taken));
     }
-    cluster.at_leader("lab", "ada").await.ack_all(&taken).await;
+    cluster.caller_at_leader("lab", "ada").await.ack_all(&taken).await;
 }
 
 #[tokio::test]
 async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
-    let (_cluster, ada) = with_attempts(2).await;
+    let (_cluster, ada) = queue_with_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe(WORKER, 2)).await;
@@ -203,7 +203,7 @@ async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
 
 #[tokio::test]
 async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
-    let (_cluster, ada) = with_attempts(2).await;
+    let (_cluster, ada) = queue_with_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let both = v1::ReceiveItemsRequest { max_items: 2, ..receive_request(JOBS, NO_WAIT, SHORT_LEASE) };
     assert_eq!(ada.receive(both).await.unwrap().len(), 2);
@@ -222,7 +222,7 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
 
 #[tokio::test]
 async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     // Use long leases, so that all three expire within half a lease length of each other. The host then counts them as
     // one crash.
@@ -244,16 +244,16 @@ async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt()
 
 #[tokio::test]
 async fn receive_marked_as_restarted_fails_the_consumers_earlier_deliveries() {
-    let (_cluster, ada) = with_attempts(1).await;
+    let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    ada.take_one(WORKER).await;
-    ada.take_one(WORKER).await;
-    ada.take_one("another").await;
+    ada.receive_one_as(WORKER).await;
+    ada.receive_one_as(WORKER).await;
+    ada.receive_one_as("another").await;
     let anew = || v1::ReceiveItemsRequest { restarted: true, ..by(WORKER, receive_request(JOBS, NO_WAIT, LONG_LEASE)) };
     let again = ada.receive(anew()).await.unwrap();
     assert_eq!(ids(&again), [(1, 2)], "items of a shared loss are delivered one at a time");
     ada.ack_all(&again).await;
-    assert_eq!(ids(&ada.take_one(WORKER).await), [(2, 2)]);
+    assert_eq!(ids(&ada.receive_one_as(WORKER).await), [(2, 2)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 2, "the other consumer keeps its delivery");
     for wrong in [
         v1::ReceiveItemsRequest { consumer: String::new(), ..anew() },

@@ -232,7 +232,8 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
     let token = session.token().clone();
-    let (ada, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
+    let (ada, resumed) =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
     // Resume the subscription and repeat its earlier flow-control credit, as a gateway does.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
@@ -253,7 +254,7 @@ async fn closed_streams_deliveries_stay_leased_until_they_expire() {
     let mut consuming = ada.consume(v1::ConsumeItemsRequest { lease, ..consume("worker", 2) }).await.unwrap();
     consuming.take(2).await;
     drop(consuming);
-    assert_eq!(ids(&ada.take_one("another").await), [(3, 1)]);
+    assert_eq!(ids(&ada.receive_one_as("another").await), [(3, 1)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 3);
     let back = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!(back[0].id.unwrap().attempt, 2);
@@ -359,7 +360,7 @@ async fn unsubscribed_consumer_leases_no_more_items() {
     session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    assert_eq!(ids(&ada.take_one("another").await), [(1, 1)]);
+    assert_eq!(ids(&ada.receive_one_as("another").await), [(1, 1)]);
 }
 
 #[tokio::test]
@@ -427,10 +428,10 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
     // A missing queue is created unless the request sets `create` to false.
     let made = v1::Subscribe { resource: OTHER.into(), ..subscribe("worker", 1) };
     assert!(session.begin_consuming(4, 1, made).await.is_empty());
-    let made = async { while is_missing(&ada).await {} };
+    let made = async { while is_other_queue_missing(&ada).await {} };
     timeout(PATIENCE, made).await.expect("the queue is never made");
 }
 
-async fn is_missing(ada: &Caller) -> bool {
+async fn is_other_queue_missing(ada: &Caller) -> bool {
     ada.queue(OTHER).await.is_err_and(|status| crate::calls::reason(&status) == ErrorReason::QueueNotFound)
 }

@@ -18,20 +18,20 @@ fn delivery_history(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
 async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     let headers = [("colour".to_owned(), "green".to_owned())].into();
-    let poison = v1::NewItem { headers, priority: 7, ..of_group("g", "poison") };
+    let poison = v1::NewItem { headers, priority: 7, ..item_in_group("g", "poison") };
     ada.send(batch(JOBS, vec![item("first"), poison.clone()])).await.unwrap();
-    let first = ada.take_one("one").await;
+    let first = ada.receive_one_as("one").await;
     let nacked = v1::NackDeliveriesRequest { reason: "bad weather".into(), ..nack(&first) };
     ada.nack(nacked).await.unwrap();
     let held = ada.receive(by("two", receive_request(JOBS, NO_WAIT, SHORT_LEASE))).await.unwrap();
     assert_eq!(ids(&held), [(2, 2)]);
-    let other = ada.take_one("two").await;
+    let other = ada.receive_one_as("two").await;
     assert_eq!(bodies(&other), ["first"]);
     let last = ada.receive(by("three", receive_request(JOBS, LONG, LONG_LEASE))).await.unwrap();
     assert_eq!(ids(&last), [(2, 3)]);
     assert_eq!(ada.nack(reject(&last, "no use")).await.unwrap(), [AckResult::Acked]);
 
-    let dead = ada.receive(up_to(DEAD, 10)).await.unwrap();
+    let dead = ada.receive(receive_request_for_up_to(DEAD, 10)).await.unwrap();
     assert_eq!((bodies(&dead), &dead[0].headers), (vec!["poison"], &poison.headers));
     assert_eq!((dead[0].priority, dead[0].group.as_str(), dead[0].sender.as_str()), (7, "", "ada"));
     let letter = dead[0].dead_letter.as_ref().unwrap();
@@ -56,14 +56,14 @@ async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
     let grave = "rooms/lab/queues/grave";
     ada.send(batch(JOBS, vec![item("poison"), item("work")])).await.unwrap();
     for attempt in 1..=2 {
-        let taken = ada.take_one("ada").await;
+        let taken = ada.receive_one_as("ada").await;
         assert_eq!(ids(&taken), [(1, attempt)]);
         ada.nack(nack(&taken)).await.unwrap();
     }
-    let work = ada.take_one("ada").await;
+    let work = ada.receive_one_as("ada").await;
     assert_eq!(bodies(&work), ["work"], "the rest is not blocked");
     for attempt in 1..=20 {
-        let dead = ada.receive(up_to(grave, 10)).await.unwrap();
+        let dead = ada.receive(receive_request_for_up_to(grave, 10)).await.unwrap();
         assert_eq!((ids(&dead), bodies(&dead)), (vec![(1, attempt)], vec!["poison"]));
         let letter = dead[0].dead_letter.as_ref().unwrap();
         assert_eq!((letter.reason(), letter.attempts), (Reason::TooManyAttempts, 2));
@@ -80,10 +80,10 @@ async fn dead_letter_lists_only_its_most_recent_failures() {
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     for attempt in 1..=12 {
-        let taken = ada.take_one("ada").await;
+        let taken = ada.receive_one_as("ada").await;
         ada.nack(v1::NackDeliveriesRequest { reason: attempt.to_string(), ..nack(&taken) }).await.unwrap();
     }
-    let dead = ada.receive(up_to(DEAD, 1)).await.unwrap();
+    let dead = ada.receive(receive_request_for_up_to(DEAD, 1)).await.unwrap();
     let letter = dead[0].dead_letter.as_ref().unwrap();
     let expected: Vec<_> = (5..=12).map(|attempt| (attempt, attempt.to_string())).collect();
     let told: Vec<_> = letter.failures.iter().map(|failure| (failure.attempt, failure.reason.clone())).collect();
@@ -97,15 +97,15 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
         .await
         .unwrap();
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
-        ada.send(batch(queue, vec![of_group("g", body)])).await.unwrap();
-        let taken = ada.receive(up_to(queue, 1)).await.unwrap();
+        ada.send(batch(queue, vec![item_in_group("g", body)])).await.unwrap();
+        let taken = ada.receive(receive_request_for_up_to(queue, 1)).await.unwrap();
         let rejected = v1::NackDeliveriesRequest { parent: queue.into(), ..reject(&taken, "no use") };
         assert_eq!(ada.nack(rejected).await.unwrap(), [AckResult::Acked]);
     }
     let moved = ada.move_items(DEAD, "").await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (2, 0));
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
-        let back = ada.receive(up_to(queue, 10)).await.unwrap();
+        let back = ada.receive(receive_request_for_up_to(queue, 10)).await.unwrap();
         assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
@@ -117,7 +117,7 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
     assert_eq!(refusal(ada.move_items(JOBS, JOBS).await), ErrorReason::FieldInvalid);
     let moved = ada.move_items(JOBS, OTHER).await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (1, 0));
-    assert_eq!(bodies(&ada.receive(up_to(OTHER, 10)).await.unwrap()), ["alive"]);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(OTHER, 10)).await.unwrap()), ["alive"]);
 }
 
 #[tokio::test]
@@ -127,14 +127,14 @@ async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
     waiting.ask(1, crate::calls::receive(DEAD, LONG, LONG_LEASE));
     waiting.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
-    let taken = ada.take_one("ada").await;
+    let taken = ada.receive_one_as("ada").await;
     ada.nack(reject(&taken, "no use")).await.unwrap();
     assert_eq!(bodies(&waiting.received(1).await), ["poison"]);
     // A receiver on the source queue is woken when the dead letter is moved back.
     waiting.ask(3, crate::calls::receive(JOBS, LONG, LONG_LEASE));
     waiting.settle(4, JOBS).await;
     ada.send(batch(DEAD, vec![item("of nobody")])).await.unwrap();
-    let held = waiting_letter(&ada).await;
+    let held = leased_dead_letters(&ada).await;
     let back = v1::NackDeliveriesRequest { parent: DEAD.into(), ..nack(&held) };
     ada.nack(back).await.unwrap();
     assert_eq!(ada.move_items(DEAD, "").await.unwrap().moved_count, 1);
@@ -142,7 +142,7 @@ async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
 }
 
 /// Lists the leased dead letters as deliveries, so that any caller can settle them.
-async fn waiting_letter(ada: &Caller) -> Vec<v1::Delivery> {
+async fn leased_dead_letters(ada: &Caller) -> Vec<v1::Delivery> {
     let state = v1::ItemState::Leased.into();
     let leased = ada.look(v1::ListItemsRequest { parent: DEAD.into(), state, ..Default::default() }).await.unwrap();
     let id = |item: &v1::QueueItem| v1::DeliveryId { item: item.item, attempt: item.attempts };
@@ -168,8 +168,8 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     // The guest may not send to the queue's default dead-letter queue, but items that it nacks too often are still
     // moved there.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
-    let taken = guest.take_one("guest").await;
+    let taken = guest.receive_one_as("guest").await;
     guest.nack(nack(&taken)).await.unwrap();
-    assert_eq!(refusal(guest.receive(up_to(DEAD, 1)).await), ErrorReason::ScopeMissing);
-    assert_eq!(bodies(&ada.receive(up_to(DEAD, 1)).await.unwrap()), ["poison"]);
+    assert_eq!(refusal(guest.receive(receive_request_for_up_to(DEAD, 1)).await), ErrorReason::ScopeMissing);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(DEAD, 1)).await.unwrap()), ["poison"]);
 }

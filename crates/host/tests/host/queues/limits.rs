@@ -19,7 +19,7 @@ async fn waiting(caller: &Caller) -> Stream {
 async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
-    let held = ada.take_one("ada").await;
+    let held = ada.receive_one_as("ada").await;
     ada.set_state(State::Paused).await;
     let mut waiting = waiting(&ada).await;
     ada.send(batch(JOBS, vec![item("meanwhile")])).await.unwrap();
@@ -28,14 +28,14 @@ async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
     waiting.settle(3, JOBS).await;
     ada.set_state(State::Active).await;
     assert_eq!(bodies(&waiting.received(1).await), ["before"]);
-    assert_eq!(bodies(&ada.take_one("ada").await), ["meanwhile"]);
+    assert_eq!(bodies(&ada.receive_one_as("ada").await), ["meanwhile"]);
 }
 
 #[tokio::test]
 async fn closed_queue_refuses_sends_but_accepts_acks() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("held"), item("waits")])).await.unwrap();
-    let held = ada.take_one("ada").await;
+    let held = ada.receive_one_as("ada").await;
     ada.set_state(State::Closed).await;
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("late")])).await), ErrorReason::QueueClosed);
     assert!(ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap().is_empty());
@@ -52,7 +52,7 @@ async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
     let (cluster, ada) = with_queue(settings).await;
     let bob = ada.claiming(cluster.claims("bob"));
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
-    let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
+    let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
     // Ada starts to wait before Bob. She already holds as many deliveries as she may, so Bob must get the next item.
     let mut full = waiting(&ada).await;
@@ -83,15 +83,15 @@ async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
 async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..default_settings() }).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
-    let held = ada.receive(up_to(JOBS, 10)).await.unwrap();
+    let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1), (2, 1)]);
-    assert!(ada.receive(by("another", up_to(JOBS, 10))).await.unwrap().is_empty());
+    assert!(ada.receive(by("another", receive_request_for_up_to(JOBS, 10))).await.unwrap().is_empty());
     let (mut first, mut second) = (waiting(&ada).await, waiting(&ada).await);
     ada.ack_all(&held).await;
     assert_eq!(ids(&first.received(1).await), [(3, 1)]);
     assert_eq!(ids(&second.received(1).await), [(4, 1)]);
     ada.update_queue(JOBS, v1::QueueSettings { max_in_flight: Some(3), ..default_settings() }).await.unwrap();
-    assert_eq!(ids(&ada.take_one("another").await), [(5, 1)]);
+    assert_eq!(ids(&ada.receive_one_as("another").await), [(5, 1)]);
 }
 
 /// The client of these tests reads messages of 4 MiB, as gRPC clients do by default.
@@ -104,12 +104,12 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
     ada.send(batch(JOBS, vec![item(&"x".repeat(5 << 10)); RECEIVED_AT_ONCE])).await.unwrap();
     let consumer = "c".repeat(128);
     for _ in 0..8 {
-        let held = ada.receive(by(&consumer, up_to(JOBS, 128))).await.unwrap();
+        let held = ada.receive(by(&consumer, receive_request_for_up_to(JOBS, 128))).await.unwrap();
         assert_eq!(held.len(), RECEIVED_AT_ONCE);
         let failed = v1::NackDeliveriesRequest { delay: milliseconds(0), reason: "r".repeat(256), ..nack(&held) };
         ada.nack(failed).await.unwrap();
     }
-    let dead = ada.receive(up_to(DEAD, 128)).await.unwrap();
+    let dead = ada.receive(receive_request_for_up_to(DEAD, 128)).await.unwrap();
     let failures = |delivery: &v1::Delivery| delivery.dead_letter.as_ref().map_or(0, |dead| dead.failures.len());
     assert_eq!(dead.iter().map(failures).collect::<Vec<_>>(), [8; RECEIVED_AT_ONCE]);
 
@@ -119,7 +119,7 @@ async fn the_largest_receives_fit_a_default_grpc_client() {
         ada.send(batch(JOBS, vec![item(&"x".repeat(MAX_ITEM_BYTES)); 10])).await.unwrap();
     }
     while left > 0 {
-        let received = ada.receive(up_to(JOBS, 128)).await.unwrap();
+        let received = ada.receive(receive_request_for_up_to(JOBS, 128)).await.unwrap();
         assert!(!received.is_empty(), "{left} items are left");
         left -= received.len();
     }
@@ -130,22 +130,24 @@ async fn higher_priority_items_are_delivered_before_older_ones() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     let of = |priority, body: &str| v1::NewItem { priority, ..item(body) };
     ada.send(batch(JOBS, vec![of(0, "a"), of(5, "b"), of(9, "c"), of(5, "d")])).await.unwrap();
-    let first = ada.receive(up_to(JOBS, 2)).await.unwrap();
+    let first = ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap();
     assert_eq!(bodies(&first), ["c", "b"]);
     ada.send(batch(JOBS, vec![of(9, "e"), of(0, "f")])).await.unwrap();
     // A nacked item returns to its original position.
     ada.nack(nack(&first[1..])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["e", "b", "d", "a", "f"]);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["e", "b", "d", "a", "f"]);
 }
 
 #[tokio::test]
 async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
     let (cluster, ada) = with_queue(default_settings()).await;
     let bob = ada.claiming(cluster.claims("bob"));
-    let first = of_group("g", "g1");
-    ada.send(batch(JOBS, vec![first, of_group("g", "g2"), of_group("h", "h1"), item("single")])).await.unwrap();
-    ada.send(batch(JOBS, vec![v1::NewItem { priority: 9, ..of_group("g", "g3") }])).await.unwrap();
-    let of_ada = ada.receive(up_to(JOBS, 10)).await.unwrap();
+    let first = item_in_group("g", "g1");
+    ada.send(batch(JOBS, vec![first, item_in_group("g", "g2"), item_in_group("h", "h1"), item("single")]))
+        .await
+        .unwrap();
+    ada.send(batch(JOBS, vec![v1::NewItem { priority: 9, ..item_in_group("g", "g3") }])).await.unwrap();
+    let of_ada = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&of_ada), ["g1", "h1", "single"]);
     let mut waiting = waiting(&bob).await;
     ada.ack_all(&of_ada[..1]).await;
@@ -154,12 +156,12 @@ async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
     // A nacked item stays first in its group, even during its delay.
     let later = v1::NackDeliveriesRequest { delay: milliseconds(300), ..nack(&of_bob) };
     bob.nack(later).await.unwrap();
-    assert!(ada.receive(up_to(JOBS, 10)).await.unwrap().is_empty());
+    assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&again), bodies(&again)), (vec![(2, 2)], vec!["g2"]));
     // A dead-lettered item no longer blocks its group.
     ada.nack(reject(&again, "no use")).await.unwrap();
-    assert_eq!(bodies(&bob.receive(up_to(JOBS, 10)).await.unwrap()), ["g3"]);
+    assert_eq!(bodies(&bob.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["g3"]);
 }
 
 #[tokio::test]
@@ -178,7 +180,7 @@ async fn duplicate_message_id_is_skipped_and_reported() {
     assert_eq!((sent.first_item, sent.duplicates), (4, vec![1]));
 
     // Duplicates are detected even after the original was acked, within the deduplication window.
-    let all = ada.receive(up_to(JOBS, 10)).await.unwrap();
+    let all = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&all), ["m", "n", "plain", "plain"]);
     ada.ack_all(&all).await;
     assert_eq!(ada.send(batch(JOBS, vec![named("m")])).await.unwrap().duplicates, [0]);
@@ -199,7 +201,7 @@ async fn send_to_a_full_queue_is_refused_or_drops_the_oldest_item() {
     let dropping = v1::QueueSettings { overflow: Some(Overflow::DropOldest.into()), ..default_settings() };
     ada.update_queue(JOBS, dropping).await.unwrap();
     ada.send(batch(JOBS, vec![item("new")])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().dropped, 1);
     // Leased items are never dropped to make space.
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("newest")])).await), ErrorReason::QueueFull);
@@ -276,10 +278,10 @@ async fn unary_calls_and_session_frames_are_refused_with_the_same_errors() {
 async fn cancel_and_purge_skip_leased_items() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     let late = v1::NewItem { delay: milliseconds(60_000), ..item("late") };
-    let grouped = [of_group("g", "head"), of_group("g", "next")];
+    let grouped = [item_in_group("g", "head"), item_in_group("g", "next")];
     let all = [vec![item("held"), item("ready"), late], grouped.to_vec()].concat();
     ada.send(batch(JOBS, all)).await.unwrap();
-    let held = ada.take_one("ada").await;
+    let held = ada.receive_one_as("ada").await;
     let cancel = |items: Vec<u64>| v1::CancelItemsRequest { parent: JOBS.into(), items, ..Default::default() };
     let request = ada.request(cancel(vec![1, 2, 3, 4, 4, 99]));
     let results: Vec<_> = ada.queues().cancel_items(request).await.unwrap().into_inner().results().collect();
@@ -301,7 +303,7 @@ async fn waiting_receive_fails_when_its_room_is_deleted() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    ada.take_one("full").await;
+    ada.receive_one_as("full").await;
     let [idle, full] = ["idle", "full"].map(|consumer| {
         let (ada, request) = (ada.clone(), by(consumer, receive_request(JOBS, LONG, LONG_LEASE)));
         tokio::spawn(async move { ada.receive(request).await })

@@ -37,9 +37,9 @@ async fn items_are_listed_from_a_snapshot() {
     // Check that listing scans a snapshot, not the live store. Background tasks also scan the live store and raise the
     // counter, so retry until one listing leaves it unchanged.
     for _ in 0..100 {
-        let before = cluster.engine(0).live_scans();
+        let before = cluster.engine(0).scans_without_snapshot();
         assert_eq!(pages(&ada, ItemState::Ready, 10).await.concat().len(), 1);
-        if cluster.engine(0).live_scans() == before {
+        if cluster.engine(0).scans_without_snapshot() == before {
             return;
         }
     }
@@ -52,11 +52,11 @@ async fn items_are_listed_by_state_in_order_and_in_pages() {
     let urgent = |body: &str| v1::NewItem { priority: 3, ..item(body) };
     let late = |ms, body: &str| v1::NewItem { delay: milliseconds(ms), ..item(body) };
     ada.send(batch(JOBS, vec![item("held 1"), item("held 2"), item("held 3")])).await.unwrap();
-    let held = ada.receive(by("worker", up_to(JOBS, 3))).await.unwrap();
+    let held = ada.receive(by("worker", receive_request_for_up_to(JOBS, 3))).await.unwrap();
     ada.send(batch(JOBS, vec![item("c"), urgent("a"), item("d"), urgent("b"), item("e")])).await.unwrap();
     ada.send(batch(JOBS, vec![late(90_000, "z"), late(60_000, "x"), late(75_000, "y")])).await.unwrap();
-    let grouped = ["h2", "g2", "g3", "h3"].map(|body| of_group(&body[..1], body));
-    ada.send(batch(JOBS, vec![of_group("h", "h1"), of_group("g", "g1")])).await.unwrap();
+    let grouped = ["h2", "g2", "g3", "h3"].map(|body| item_in_group(&body[..1], body));
+    ada.send(batch(JOBS, vec![item_in_group("h", "h1"), item_in_group("g", "g1")])).await.unwrap();
     ada.send(batch(JOBS, grouped.to_vec())).await.unwrap();
 
     let expected = [
@@ -111,7 +111,7 @@ async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowle
     let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the latest feature level", is_latest).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let held = ada.receive(by("worker", up_to(JOBS, 1))).await.unwrap();
+    let held = ada.receive(by("worker", receive_request_for_up_to(JOBS, 1))).await.unwrap();
     let listed = pages(&ada, ItemState::Leased, 10).await.remove(0).pop();
     let request = v1::GetItemRequest { parent: JOBS.into(), item: 1, ..Default::default() };
     let response = ada.queues().get_item(ada.request(request.clone())).await.unwrap().into_inner();
@@ -173,7 +173,7 @@ async fn queue_stats_report_age_rates_and_consumers() {
 
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let of_session = waiting.received(1).await;
-    let taken = ada.receive(by("worker", up_to(JOBS, 3))).await.unwrap();
+    let taken = ada.receive(by("worker", receive_request_for_up_to(JOBS, 3))).await.unwrap();
     ada.ack_all(&[of_session, taken[..1].to_vec()].concat()).await;
     ada.nack(reject(&taken[1..2], "no use")).await.unwrap();
     let stats = ada.stats(JOBS).await.unwrap();

@@ -28,7 +28,7 @@ fn figures(page: &str, name: &str) -> Vec<u64> {
 
 /// Waits until the gauges of waiting receivers, full receivers and streams equal `gauges`, and returns that metrics
 /// text.
-async fn page_where(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
+async fn wait_for_metrics_with_gauges(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
     let looks = async {
         loop {
             let page = page(cluster).await;
@@ -50,12 +50,15 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     ada.send(batch(JOBS, vec![item("a"), item("b"), item("c"), item("d"), known("e"), known("e again")]))
         .await
         .unwrap();
-    let leased = ada.receive(up_to(JOBS, 4)).await.unwrap();
+    let leased = ada.receive(receive_request_for_up_to(JOBS, 4)).await.unwrap();
     ada.ack_all(&leased[..2]).await;
     assert_eq!(ada.ack(JOBS, &[id(&leased[0])]).await.unwrap(), [AckResult::AlreadyAcked], "counts once");
     ada.nack(nack(&leased[2..3])).await.unwrap();
     ada.nack(reject(&leased[3..], "no use")).await.unwrap();
-    let taken = ada.receive(v1::ReceiveItemsRequest { take: true, lease: None, ..up_to(JOBS, 1) }).await.unwrap();
+    let taken = ada
+        .receive(v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request_for_up_to(JOBS, 1) })
+        .await
+        .unwrap();
     assert_eq!(taken.len(), 1);
     // A refused send changes no metric.
     refusal(ada.send(batch("rooms/lab/queues/jobs", Vec::new())).await);
@@ -65,7 +68,7 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     assert_eq!(consuming.next().await.len(), 1);
     let waits = ada.clone();
     let waits = tokio::spawn(async move { waits.receive(receive_request(OTHER, LONG, LEASE)).await });
-    let page = page_where(&cluster, shard, [1, 1, 1]).await;
+    let page = wait_for_metrics_with_gauges(&cluster, shard, [1, 1, 1]).await;
     let counters = ["sent", "delivered", "acked", "given_back", "rejected"].map(|what| {
         let figures = figures(&page, &format!("items_{what}_total"));
         assert_eq!(figures[1 - shard], 0, "nothing happens in the other shard");
@@ -80,6 +83,6 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     drop(consuming);
     ada.send(batch(OTHER, vec![item("at last")])).await.unwrap();
     assert_eq!(waits.await.unwrap().unwrap().len(), 1);
-    let page = page_where(&cluster, shard, [0, 0, 0]).await;
+    let page = wait_for_metrics_with_gauges(&cluster, shard, [0, 0, 0]).await;
     assert_eq!(["sent", "delivered"].map(|what| figures(&page, &format!("items_{what}_total"))[shard]), [6, 7]);
 }

@@ -35,7 +35,7 @@ fn frames(taken: &[v1::Delivery]) -> Vec<Asked> {
 }
 
 /// Sends six items and starts a session that leases three of them.
-async fn holding_three(ada: &Caller) -> (Stream, Vec<v1::Delivery>) {
+async fn start_session_holding_three_deliveries(ada: &Caller) -> (Stream, Vec<v1::Delivery>) {
     ada.send(batch(JOBS, vec![item("work"); 6])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     let Asked::ReceiveItems(request) = receive(JOBS, NO_WAIT, LONG_LEASE) else { unreachable!("it receives") };
@@ -63,7 +63,7 @@ async fn sizes(ada: &Caller) -> Vec<Option<v1::Queue>> {
     sizes
 }
 
-fn is_done(reply: &Body) -> bool {
+fn is_expected_success_reply(reply: &Body) -> bool {
     match reply {
         Body::NackDeliveries(response) => response.results().eq([AckResult::Acked]),
         Body::ExtendLeases(response) => response.results().eq([AckResult::Acked]),
@@ -82,7 +82,7 @@ fn is_done(reply: &Body) -> bool {
     }
 }
 
-fn are_the_same(outcomes: &[Body], again: &[Body]) {
+fn assert_same_replies(outcomes: &[Body], again: &[Body]) {
     assert_eq!(outcomes.len(), again.len());
     for (outcome, again) in outcomes.iter().zip(again) {
         match (outcome, again) {
@@ -98,15 +98,15 @@ fn are_the_same(outcomes: &[Body], again: &[Body]) {
 #[tokio::test]
 async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() {
     let (_cluster, ada) = with_queue(default_settings()).await;
-    let (mut first, taken) = holding_three(&ada).await;
+    let (mut first, taken) = start_session_holding_three_deliveries(&ada).await;
     let frames = frames(&taken);
     let outcomes = replies(&mut first, &frames).await;
-    assert!(outcomes.iter().all(is_done), "{outcomes:?}");
+    assert!(outcomes.iter().all(is_expected_success_reply), "{outcomes:?}");
     let before = sizes(&ada).await;
     let last = frames.len() as u64 + 1;
     let mut second = ada.resume("lab", first.token(), last).await.unwrap();
     let again = replies(&mut second, &frames).await;
-    are_the_same(&outcomes, &again);
+    assert_same_replies(&outcomes, &again);
     assert_eq!(sizes(&ada).await, before);
 }
 
@@ -114,17 +114,18 @@ async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() 
 async fn stored_results_of_queue_operations_survive_a_leader_change() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
-    let (mut first, taken) = holding_three(&ada).await;
+    let (mut first, taken) = start_session_holding_three_deliveries(&ada).await;
     let frames = frames(&taken);
     let outcomes = replies(&mut first, &frames).await;
-    assert!(outcomes.iter().all(is_done), "{outcomes:?}");
+    assert!(outcomes.iter().all(is_expected_success_reply), "{outcomes:?}");
     let before = sizes(&ada).await;
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
     let (token, last) = (first.token().clone(), frames.len() as u64 + 1);
-    let (ada, resumed) = cluster.at_any_leader("lab", "ada", async |ada| ada.resume("lab", &token, last).await).await;
+    let (ada, resumed) =
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, last).await).await;
     let again = replies(&mut resumed.unwrap(), &frames).await;
-    are_the_same(&outcomes, &again);
+    assert_same_replies(&outcomes, &again);
     assert_eq!(sizes(&ada).await, before);
 }
 
@@ -132,7 +133,7 @@ async fn stored_results_of_queue_operations_survive_a_leader_change() {
 async fn call_retried_with_its_request_id_gets_the_original_response() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    let taken = ada.receive(up_to(JOBS, 2)).await.unwrap();
+    let taken = ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap();
     let named = |name: &str| v1::NackDeliveriesRequest { request_id: name.into(), ..nack(&taken[..1]) };
     assert_eq!(ada.nack(named("a")).await.unwrap(), [AckResult::Acked]);
     assert_eq!(ada.nack(named("a")).await.unwrap(), [AckResult::Acked]);
@@ -141,6 +142,6 @@ async fn call_retried_with_its_request_id_gets_the_original_response() {
     assert_eq!(ada.extend(longer.clone()).await.unwrap(), [AckResult::Acked]);
     ada.ack_all(&taken[1..]).await;
     assert_eq!(ada.extend(longer).await.unwrap(), [AckResult::Acked]);
-    assert_eq!(ids(&ada.take_one("ada").await), [(1, 2)]);
+    assert_eq!(ids(&ada.receive_one_as("ada").await), [(1, 2)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().failed, 1);
 }

@@ -15,9 +15,9 @@ const CLOCK_SLACK: Duration = Duration::from_millis(50);
 async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let first = ada.take_one("ada").await;
+    let first = ada.receive_one_as("ada").await;
     assert_eq!(ada.nack(nack(&first)).await.unwrap(), [AckResult::Acked]);
-    let second = ada.take_one("ada").await;
+    let second = ada.receive_one_as("ada").await;
     assert_eq!((ids(&second), bodies(&second)), (vec![(1, 2)], vec!["work"]));
 
     let delay = Duration::from_millis(400);
@@ -37,7 +37,7 @@ async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
         v1::QueueSettings { backoff: milliseconds(200), max_backoff: milliseconds(500), ..default_settings() };
     let (_cluster, ada) = with_queue(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let mut taken = ada.take_one("ada").await;
+    let mut taken = ada.receive_one_as("ada").await;
     for (attempt, waits_ms) in [(2, 200), (3, 400), (4, 500)] {
         let (began, waits) = (Instant::now(), Duration::from_millis(waits_ms));
         ada.nack(nack(&taken)).await.unwrap();
@@ -53,7 +53,7 @@ async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
     let (began, delay) = (Instant::now(), Duration::from_millis(600));
     let late = v1::NewItem { delay: Some(delay.try_into().unwrap()), ..item("late") };
     ada.send(batch(JOBS, vec![late, item("at once")])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(up_to(JOBS, 2)).await.unwrap()), ["at once"]);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap()), ["at once"]);
     let second = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&second), bodies(&second)), (vec![(1, 1)], vec!["late"]));
     assert!(began.elapsed() >= delay - CLOCK_SLACK, "it came after {:?}", began.elapsed());
@@ -64,7 +64,7 @@ async fn an_extended_lease_is_longer_and_a_shortened_one_ends_sooner() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("longer"), item("shorter")])).await.unwrap();
     let longer = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
-    let shorter = ada.take_one("ada").await;
+    let shorter = ada.receive_one_as("ada").await;
     assert_eq!(ada.extend(extend(&longer, LONG)).await.unwrap(), [AckResult::Acked]);
     assert_eq!(ada.extend(extend(&shorter, SHORT_LEASE)).await.unwrap(), [AckResult::Acked]);
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
@@ -127,13 +127,13 @@ async fn item_is_not_delivered_after_its_time_to_live() {
     let (cluster, ada) = with_queue(default_settings()).await;
     let mortal = |body: &str| v1::NewItem { time_to_live: milliseconds(30_000), ..item(body) };
     ada.send(batch(JOBS, vec![mortal("held"), mortal("waits"), item("stays")])).await.unwrap();
-    let held = ada.take_one("ada").await;
+    let held = ada.receive_one_as("ada").await;
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
-    assert_eq!(bodies(&ada.receive(up_to(JOBS, 10)).await.unwrap()), ["stays"]);
+    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["stays"]);
     // The item's time to live has ended while it was leased. Its consumer may still ack or nack it, and a nack then
     // deletes the item.
     assert_eq!(ada.nack(nack(&held)).await.unwrap(), [AckResult::Acked]);
-    assert!(ada.receive(up_to(JOBS, 10)).await.unwrap().is_empty());
+    assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
     let queue = ada.queue(JOBS).await.unwrap();
     assert_eq!((queue.size, queue.totals.unwrap().expired), (1, 2));
 }

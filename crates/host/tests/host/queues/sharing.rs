@@ -35,7 +35,7 @@ async fn workers_with_one_token_are_not_given_each_others_jobs() {
     }
     // Deliveries from unary receives count against no stream's window.
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
-    assert_eq!(ada.receive(up_to(JOBS, 7)).await.unwrap().len(), 7);
+    assert_eq!(ada.receive(receive_request_for_up_to(JOBS, 7)).await.unwrap().len(), 7);
     assert_eq!(ids(&ada.consume(consume("", 2)).await.unwrap().take(1).await), [(14, 1)]);
     let names = ada.stats(JOBS).await.unwrap().consumers;
     assert!(names.iter().all(|consumer| consumer.consumer.starts_with("ada")), "{names:?}");
@@ -121,8 +121,10 @@ async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
 async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
-    let named = v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", up_to(JOBS, 2)) };
-    let received = [ada.receive(by("worker", up_to(JOBS, 2))).await, ada.receive(named).await].map(Result::unwrap);
+    let named =
+        v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", receive_request_for_up_to(JOBS, 2)) };
+    let received = [ada.receive(by("worker", receive_request_for_up_to(JOBS, 2))).await, ada.receive(named).await]
+        .map(Result::unwrap);
     let mut consuming = ada.consume(consume("worker", 4)).await.unwrap();
     assert_eq!(ids(&consuming.held), ids(&received.concat()), "they fill its window");
     ada.ack_all(&consuming.held).await;
@@ -131,7 +133,11 @@ async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
     // Receive two items without a consumer name. A stream must not take over these deliveries, even if its consumer has
     // the same name as the participant.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..up_to(JOBS, 1) };
-    assert_eq!(ada.receive(unnamed).await.unwrap().len() + ada.receive(up_to(JOBS, 1)).await.unwrap().len(), 2);
+    let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..receive_request_for_up_to(JOBS, 1) };
+    assert_eq!(
+        ada.receive(unnamed).await.unwrap().len()
+            + ada.receive(receive_request_for_up_to(JOBS, 1)).await.unwrap().len(),
+        2
+    );
     assert!(ada.consume(consume("ada", 4)).await.unwrap().held.is_empty());
 }

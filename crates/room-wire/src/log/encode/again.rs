@@ -3,7 +3,7 @@
 use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 
-use super::{added_bytes, bytes, clocks, element, nested, required_bytes, uint};
+use super::{bytes, clocks, element, estimate_added_clocks_size, estimate_required_clocks_size, nested, uint};
 
 /// The most recent session frame, queue send and document update in the log entry. A later command may omit the fields
 /// that it shares with them.
@@ -28,7 +28,7 @@ impl<'a> PreviousCommands<'a> {
 
     /// Writes the origin of a session's command in short form, as the difference from the previous session frame in the
     /// entry. Returns false and writes nothing if the short form does not apply.
-    pub(super) fn origin_again(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
+    pub(super) fn try_encode_short_origin(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
             && frame.room == before.room
@@ -47,7 +47,7 @@ impl<'a> PreviousCommands<'a> {
 
     /// Writes a queue send or a document update in short form, if it has the same target and author as the previous
     /// operation of its kind. Otherwise returns false and writes nothing.
-    pub(super) fn operation_again(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
+    pub(super) fn try_encode_short_operation(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (
                 Operation::SendItems(SendItems { room, queue, create, sender, items, options }),
@@ -63,10 +63,15 @@ impl<'a> PreviousCommands<'a> {
                 _,
                 Some(Operation::PushUpdate(PushUpdate { room: in_room, path: to, create: made, author: by, .. })),
             ) if (room, path, create, author) == (in_room, to, made, by) => {
-                nested(out, 30, added_bytes(known) + required_bytes(known) + update.len() + 8, |out| {
-                    clocks(out, 1, known);
-                    bytes(out, 4, update);
-                });
+                nested(
+                    out,
+                    30,
+                    estimate_added_clocks_size(known) + estimate_required_clocks_size(known) + update.len() + 8,
+                    |out| {
+                        clocks(out, 1, known);
+                        bytes(out, 4, update);
+                    },
+                );
                 true
             }
             _ => false,

@@ -195,7 +195,7 @@ fn settings() -> impl Strategy<Value = SettingsPatch> {
     )
 }
 
-fn queue_upkeep() -> impl Strategy<Value = Operation> {
+fn queue_maintenance_operation() -> impl Strategy<Value = Operation> {
     let deliveries = || vec(any::<(u64, u32)>().prop_map(|(item, attempt)| DeliveryId { item, attempt }), 0..9);
     let event = prop::sample::select(vec![StreamEvent::Started, StreamEvent::Resumed, StreamEvent::Disconnected]);
     prop_oneof![
@@ -292,7 +292,8 @@ fn document_operation() -> impl Strategy<Value = Operation> {
 }
 
 pub fn command() -> impl Strategy<Value = Command> {
-    let operation = prop_oneof![room_operation(), queue_operation(), queue_upkeep(), document_operation()];
+    let operation =
+        prop_oneof![room_operation(), queue_operation(), queue_maintenance_operation(), document_operation()];
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }
 

@@ -14,7 +14,7 @@ const DAY: u64 = 24 * HOUR;
 
 /// Returns the length of the time interval in which only one version of the given age is kept. All versions of the last
 /// hour are kept. No version is deleted for its age alone.
-fn slot_ms(age_ms: u64) -> u64 {
+fn thinning_interval_ms(age_ms: u64) -> u64 {
     let slots = [(HOUR, 1), (DAY, HOUR), (30 * DAY, DAY)];
     slots.into_iter().find(|(age, _)| age_ms <= *age).map_or(30 * DAY, |(_, slot)| slot)
 }
@@ -27,7 +27,7 @@ pub fn versions_to_delete(versions: &[(Revision, VersionRecord)], now: Timestamp
     let automatic = versions.iter().rev().filter(|(_, version)| version.automatic);
     let mut left = Vec::new();
     for (revision, version) in automatic {
-        let slot = slot_ms(now.since_ms(version.create_time));
+        let slot = thinning_interval_ms(now.since_ms(version.create_time));
         let is_spare = newer.is_some_and(|newer| newer.0 / slot == version.create_time.0 / slot);
         if is_spare || kept == MAX_AUTOMATIC_VERSIONS {
             versions_to_delete.push(*revision);

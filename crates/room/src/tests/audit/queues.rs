@@ -87,8 +87,8 @@ impl QueueTables {
             add(&mut self.messages, key.to_vec(), SentMessage::decode(value).unwrap());
         } else if tag == Tag::ForgetMessage as u8 {
             assert!(value.is_empty());
-            let (at, message) = keys.parse_forget_message(key).unwrap();
-            add(&mut self.to_forget, keys.sent_message(room, queue, &message), at);
+            let (at, message) = keys.parse_message_id_expiry_key(key).unwrap();
+            add(&mut self.to_forget, keys.message_id_key(room, queue, &message), at);
         } else {
             return false;
         }
@@ -98,10 +98,10 @@ impl QueueTables {
     pub fn audit(&mut self, keys: &Keys, id: (RoomUid, QueueNumber), clock: Timestamp) {
         self.unpack();
         let header = self.header.as_ref().expect("a queue without a header");
-        self.audit_places(keys, id);
+        self.audit_item_states(keys, id);
         self.audit_groups(keys, id);
-        self.audit_sums(header);
-        self.audit_hints(header);
+        self.audit_header_counters(header);
+        self.audit_scan_lower_bounds(header);
         self.audit_messages();
         self.audit_timers(header, clock);
     }
@@ -128,7 +128,7 @@ impl QueueTables {
     }
 
     /// Checks that every item is in exactly one state index, under its own priority and time.
-    fn audit_places(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
+    fn audit_item_states(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let [ready, in_flight] = [numbers(&self.ready), numbers(&self.in_flight)];
         let places = [ready, in_flight, numbers(&self.delayed), numbers(&self.grouped), self.fresh.clone()];
         let stands: usize = places.iter().map(BTreeSet::len).sum();
@@ -186,7 +186,7 @@ impl QueueTables {
         assert_eq!((&heads, &behind), (&self.groups, &self.grouped));
     }
 
-    fn audit_sums(&self, header: &QueueHeader) {
+    fn audit_header_counters(&self, header: &QueueHeader) {
         for (priority, level) in (0..).zip(&header.levels) {
             let of_level = self.ready.keys().filter(|number| self.items[number].priority == priority).count();
             assert_eq!(level.count, of_level as u64, "ready items of priority {priority}");
@@ -228,7 +228,7 @@ impl QueueTables {
         assert_eq!(totals.delivered, totals.acked + totals.failed + header.leased, "each delivery ends: {totals:?}");
     }
 
-    fn audit_hints(&self, header: &QueueHeader) {
+    fn audit_scan_lower_bounds(&self, header: &QueueHeader) {
         for number in self.ready.keys() {
             let level = header.levels[usize::from(self.items[number].priority)];
             assert!(level.from <= *number, "ready item {number} is before {}", level.from);

@@ -79,10 +79,10 @@ pub fn message(id: &str) -> ItemOptions {
 }
 
 pub fn lease(max_items: u32) -> Operation {
-    lease_as(max_items, Receiver::Unnamed, false, 30_000)
+    lease_command_for_receiver(max_items, Receiver::Unnamed, false, 30_000)
 }
 
-pub fn lease_as(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) -> Operation {
+pub fn lease_command_for_receiver(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) -> Operation {
     Operation::LeaseItems(LeaseItems {
         room: ROOM,
         queue: queue(),
@@ -98,7 +98,7 @@ pub fn lease_as(max_items: u32, receiver: Receiver, again: bool, lease_ms: u64) 
 }
 
 /// Builds a lease command for a consumer that may hold at most `window` deliveries.
-pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
+pub fn lease_command_for_consumer(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease(max_items);
     if let Operation::LeaseItems(LeaseItems { consumer: by, window: most, .. }) = &mut operation {
         (*by, *most) = (consumer.to_owned(), window);
@@ -107,8 +107,8 @@ pub fn lease_for(consumer: &str, max_items: u32, window: u32) -> Operation {
 }
 
 /// Builds a lease command for a stream of the given consumer of the participant `ann`.
-pub fn stream_for(consumer: &str, max_items: u32, window: u32) -> Operation {
-    let mut operation = lease_for(consumer, max_items, window);
+pub fn stream_lease_command(consumer: &str, max_items: u32, window: u32) -> Operation {
+    let mut operation = lease_command_for_consumer(consumer, max_items, window);
     if let Operation::LeaseItems(LeaseItems { receiver, .. }) = &mut operation {
         *receiver = Receiver::Consumer { participant: "ann".parse().unwrap() };
     }
@@ -233,14 +233,14 @@ pub fn path(path: &str) -> DocumentPath {
 
 /// Builds a push by `ann` that adds the clocks (client, from, to), with one update byte per clock.
 pub fn push(document: &str, added: &[(u64, u64, u64)]) -> Operation {
-    push_with(
+    push_with_clocks(
         document,
         clocks(added, &[], false),
         &"u".repeat(added.iter().map(|added| added.2 - added.1).sum::<u64>() as usize),
     )
 }
 
-pub fn push_with(document: &str, clocks: UpdateClocks, update: &str) -> Operation {
+pub fn push_with_clocks(document: &str, clocks: UpdateClocks, update: &str) -> Operation {
     Operation::PushUpdate(PushUpdate {
         room: ROOM,
         path: path(document),
@@ -310,10 +310,10 @@ pub fn advance(limit: u32) -> Operation {
 }
 
 pub fn frame(sequence: u64, acknowledged: u64, operation: Operation) -> Command {
-    frame_of(1, sequence, acknowledged, operation)
+    frame_on_stream(1, sequence, acknowledged, operation)
 }
 
-pub fn frame_of(attachment: u64, sequence: u64, acknowledged: u64, operation: Operation) -> Command {
+pub fn frame_on_stream(attachment: u64, sequence: u64, acknowledged: u64, operation: Operation) -> Command {
     let origin = Origin::Session(SessionFrame {
         room: ROOM,
         session: SESSION,

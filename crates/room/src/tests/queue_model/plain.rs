@@ -74,7 +74,7 @@ impl Model {
         Queue { last: self.last_item, ..Queue::default() }
     }
 
-    fn record_end(&mut self, body: Bytes, item_end: ItemEnd) {
+    fn record_item_removal(&mut self, body: Bytes, item_end: ItemEnd) {
         assert_eq!(self.item_ends.insert(body, item_end), None, "an item ends once");
     }
 
@@ -100,7 +100,7 @@ impl Model {
             return Outcome::Sent { first_item, revision: Revision(self.revision), duplicates };
         }
         let mut roomy = queue.clone();
-        let Some(dropped) = roomy.make_room(fresh) else { return Outcome::Refused(Refusal::QueueFull) };
+        let Some(dropped) = roomy.drop_items_to_make_space(fresh) else { return Outcome::Refused(Refusal::QueueFull) };
         assert!(!is_new || dropped.is_empty());
         *queue = roomy;
         queue.totals.duplicates += duplicates.len() as u64;
@@ -130,7 +130,7 @@ impl Model {
                 queue.messages.insert(id.clone(), (queue.last, now + window));
             }
         }
-        dropped.into_iter().for_each(|body| self.record_end(body, ItemEnd::Dropped));
+        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Dropped));
         Outcome::Sent { first_item, revision: self.next_revision(true), duplicates }
     }
 
@@ -142,7 +142,7 @@ impl Model {
             return Vec::new();
         }
         let queue = self.queues.get_mut(name).unwrap();
-        queue.forget_losses();
+        queue.forget_expired_leases_of_idle_consumers();
         let holds = |item: &Item| match &item.place {
             Place::Leased { deadline, receiver, .. } => *receiver == receive.receiver && now <= *deadline,
             _ => false,
@@ -192,8 +192,8 @@ impl Model {
             gone.extend(taken.iter().map(|(number, _)| queue.remove(*number).body));
         }
         self.next_revision(!taken.is_empty() || !expired.is_empty());
-        expired.into_iter().for_each(|body| self.record_end(body, ItemEnd::Expired));
-        gone.into_iter().for_each(|body| self.record_end(body, ItemEnd::Taken));
+        expired.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Expired));
+        gone.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Taken));
         taken
     }
 
@@ -228,10 +228,12 @@ impl Model {
                     let item = queue.remove(number);
                     queue.acked.insert(number, (item.attempts, now));
                     queue.totals.acked += 1;
-                    self.record_end(item.body, ItemEnd::Acked);
+                    self.record_item_removal(item.body, ItemEnd::Acked);
                 }
                 Settlement::Nack(delay) => self.fail(name, number, FailureKind::Nacked, *delay, None),
-                Settlement::Release(delay) => self.put_back(name, number, delay.unwrap_or_default()),
+                Settlement::Release(delay) => {
+                    self.requeue_without_counting_attempt(name, number, delay.unwrap_or_default())
+                }
                 Settlement::Reject => self.fail(name, number, FailureKind::Rejected, None, None),
             }
         }
@@ -288,7 +290,7 @@ impl Model {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.record_end(body, ItemEnd::Expired);
+            return self.record_item_removal(body, ItemEnd::Expired);
         }
         let own = format!("{name}.dead");
         let graves = queue.settings.dead_letter_queue.as_ref().map_or(own, |graves| graves.to_string());
@@ -307,11 +309,11 @@ impl Model {
             FailureKind::SharedLoss => 0,
             _ => delay.unwrap_or(queue.backoff(tries)),
         };
-        queue.wait_again(number, wait, now);
+        queue.requeue_after_failure(number, wait, now);
     }
 
     /// Requeues a released item without counting the delivery as an attempt.
-    fn put_back(&mut self, name: &str, number: u64, wait: u64) {
+    fn requeue_without_counting_attempt(&mut self, name: &str, number: u64, wait: u64) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.totals.failed += 1;
         let item = queue.items.get_mut(&number).unwrap();
@@ -319,9 +321,9 @@ impl Model {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.record_end(body, ItemEnd::Expired);
+            return self.record_item_removal(body, ItemEnd::Expired);
         }
-        queue.wait_again(number, wait, now);
+        queue.requeue_after_failure(number, wait, now);
     }
 
     fn dead_letter(
@@ -370,7 +372,7 @@ impl Model {
                 Some(Place::Leased { .. }) => CancelResult::InFlight,
                 Some(_) => {
                     let item = queue.remove(*number);
-                    queue.forget_message(*number, &item);
+                    queue.message_id_expiry_key(*number, &item);
                     bodies.push(item.body);
                     CancelResult::Cancelled
                 }
@@ -378,7 +380,7 @@ impl Model {
         }
         queue.totals.removed += bodies.len() as u64;
         let revision = self.next_revision(!bodies.is_empty());
-        bodies.into_iter().for_each(|body| self.record_end(body, ItemEnd::Cancelled));
+        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Cancelled));
         Outcome::ItemsCancelled { results, revision }
     }
 
@@ -401,7 +403,7 @@ impl Model {
             let refused = match target.settings.state {
                 QueueState::Closed => Some(Refusal::QueueClosed),
                 _ if to.is_none() => (!has_room).then_some(Refusal::QueueFull),
-                _ => match target.make_room(1) {
+                _ => match target.drop_items_to_make_space(1) {
                     Some(gone) => {
                         dropped.extend(gone);
                         None
@@ -434,7 +436,7 @@ impl Model {
         source.totals.removed += moved;
         let left = (source.order().len() + source.behind()) as u64;
         self.queues = queues;
-        dropped.into_iter().for_each(|body| self.record_end(body, ItemEnd::Dropped));
+        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Dropped));
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
@@ -447,14 +449,14 @@ impl Model {
         for number in gone {
             let item = queue.remove(number);
             assert!(!matches!(item.place, Place::Leased { .. }), "item {number} is held, and purged");
-            queue.forget_message(number, &item);
+            queue.message_id_expiry_key(number, &item);
             bodies.push(item.body);
         }
         let purged = bodies.len() as u64;
         assert!(purged <= u64::from(most) && (purged > 0 || waited == 0), "a purge of {purged} among {waited}");
         queue.totals.removed += purged;
         let left = queue.waiting();
-        bodies.into_iter().for_each(|body| self.record_end(body, ItemEnd::Purged));
+        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Purged));
         Outcome::ItemsPurged { purged, left, revision: self.next_revision(purged > 0) }
     }
 

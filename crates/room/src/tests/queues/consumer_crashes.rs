@@ -22,7 +22,7 @@ fn sent(settings: SettingsPatch, items: usize) -> Shard {
 }
 
 fn streamed(shard: &mut Shard, consumer: &str, window: u32) -> Vec<(u64, u32)> {
-    ids(&leased(shard.run(stream_for(consumer, 9, window))))
+    ids(&leased(shard.run(stream_lease_command(consumer, 9, window))))
 }
 
 /// Disconnects the client of a consumer's stream and starts another client under the same name.
@@ -102,10 +102,10 @@ fn after_a_crash_only_items_that_crash_a_consumer_on_their_own_are_dead_lettered
 fn busy_consumer_receives_ready_items_but_no_item_suspected_of_a_crash() {
     let mut shard = sent(attempts(1), 6);
     streamed(&mut shard, "lost", 2);
-    assert_eq!(ids(&leased(shard.run(stream_for("busy", 1, 9)))), [(3, 1)]);
+    assert_eq!(ids(&leased(shard.run(stream_lease_command("busy", 1, 9)))), [(3, 1)]);
     restart_client(&mut shard, "lost");
-    assert_eq!(ids(&leased(shard.run(stream_for("busy", 1, 9)))), [(4, 1)]);
-    let delivered = leased(shard.run(stream_for("idle", 9, 9))).remove(0);
+    assert_eq!(ids(&leased(shard.run(stream_lease_command("busy", 1, 9)))), [(4, 1)]);
+    let delivered = leased(shard.run(stream_lease_command("idle", 9, 9))).remove(0);
     assert_eq!((delivered.delivery.item, delivered.isolation_ms), (1, ISOLATION_MS));
     assert_eq!(ids(&shard.lease(9)), [(2, 2)], "a receive call may receive one too");
     assert_eq!(ids(&shard.lease(9)), [(5, 1), (6, 1)]);
@@ -226,7 +226,7 @@ fn crash_fails_only_deliveries_of_the_same_consumer() {
     let mut shard = sent(attempts(1), 4);
     streamed(&mut shard, "w", 1);
     streamed(&mut shard, "other", 1);
-    shard.run(lease_for("w", 1, 0));
+    shard.run(lease_command_for_consumer("w", 1, 0));
     restart_client(&mut shard, "w");
     assert_eq!((shard.places("jobs"), dead(&mut shard)), ((1, 2, 0, 0), vec![1]));
 }
@@ -235,7 +235,7 @@ fn crash_fails_only_deliveries_of_the_same_consumer() {
 fn starting_a_stream_ends_at_most_128_old_leases_per_command() {
     let mut shard = sent(SettingsPatch::default(), 300);
     for _ in 0..3 {
-        assert_eq!(leased(shard.run(stream_for("w", 100, 300))).len(), 100);
+        assert_eq!(leased(shard.run(stream_lease_command("w", 100, 300))).len(), 100);
     }
     shard.run(stream_event("w", StreamEvent::Disconnected));
     for more in [true, true, false] {

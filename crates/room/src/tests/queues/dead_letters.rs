@@ -27,13 +27,13 @@ fn item_is_dead_lettered_after_max_attempts() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(3)));
     shard.run(send_with(&["a"], || priority(7)));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.wait(10);
     shard.run(nack(&[(1, 1)], None));
-    shard.run(lease_for("other", 1, 0));
+    shard.run(lease_command_for_consumer("other", 1, 0));
     shard.wait(10);
     shard.run(nack(&[(1, 2)], None));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.wait(1_001);
     let before = shard.revision();
     let applied = shard.entry(vec![advance(512).into()]);

@@ -59,7 +59,7 @@ fn deleted_queue_leaves_no_keys_after_its_records_expire() {
 fn ack_for_a_deleted_queue_is_stale_in_the_recreated_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
-    shard.run(lease_as(1, crate::Receiver::Unnamed, false, 1_000));
+    shard.run(lease_command_for_receiver(1, crate::Receiver::Unnamed, false, 1_000));
     shard.wait(1_001);
     shard.advance();
     shard.run(purge(9));

@@ -47,15 +47,16 @@ fn leasing_stops_at_the_configured_in_flight_limit() {
 fn ending_a_lease_emits_a_wake_up_for_its_consumer() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d"]));
-    let applied = shard.entry(vec![lease_for("a", 2, 2).into(), lease_for("b", 1, 0).into()]);
+    let applied =
+        shard.entry(vec![lease_command_for_consumer("a", 2, 2).into(), lease_command_for_consumer("b", 1, 0).into()]);
     assert_eq!(freed(applied.effects), [].into());
     let name = |consumer: &str| ("jobs".to_owned(), consumer.to_owned());
     let applied = shard.entry(vec![ack(&[(1, 1)]).into()]);
     assert_eq!(freed(applied.effects), [name("a")].into(), "it may have waited at its window");
     let applied = shard.entry(vec![nack(&[(2, 1), (3, 1)], None).into()]);
     assert_eq!(freed(applied.effects), [name("a"), name("b")].into());
-    shard.run(lease_for("a", 1, 0));
-    shard.run(lease_for("b", 1, 0));
+    shard.run(lease_command_for_consumer("a", 1, 0));
+    shard.run(lease_command_for_consumer("b", 1, 0));
     shard.wait(30_001);
     assert_eq!(freed(shard.entry(vec![advance(512).into()]).effects), [name("a"), name("b")].into());
 }
@@ -74,18 +75,22 @@ fn ack_wakes_consumers_only_if_an_item_is_ready() {
 fn consumer_holds_no_more_deliveries_than_its_requested_limit() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 9]));
-    assert_eq!(ids(&leased(shard.run(lease_for("a", 9, 3)))), [(1, 1), (2, 1), (3, 1)]);
-    assert_eq!(leased(shard.run(lease_for("a", 9, 3))), []);
-    assert_eq!(leased(shard.run(lease_for("a", 9, 2))), [], "a smaller window than it holds");
-    assert_eq!(ids(&leased(shard.run(lease_for("a", 9, 4)))), [(4, 1)]);
-    assert_eq!(ids(&leased(shard.run(lease_for("b", 1, 3)))), [(5, 1)], "the window is one consumer's");
+    assert_eq!(ids(&leased(shard.run(lease_command_for_consumer("a", 9, 3)))), [(1, 1), (2, 1), (3, 1)]);
+    assert_eq!(leased(shard.run(lease_command_for_consumer("a", 9, 3))), []);
+    assert_eq!(leased(shard.run(lease_command_for_consumer("a", 9, 2))), [], "a smaller window than it holds");
+    assert_eq!(ids(&leased(shard.run(lease_command_for_consumer("a", 9, 4)))), [(4, 1)]);
+    assert_eq!(
+        ids(&leased(shard.run(lease_command_for_consumer("b", 1, 3)))),
+        [(5, 1)],
+        "the window is one consumer's"
+    );
     shard.run(ack(&[(1, 1), (2, 1)]));
     shard.run(nack(&[(3, 1)], Some(1_000)));
-    assert_eq!(ids(&leased(shard.run(lease_for("a", 9, 3)))), [(6, 1), (7, 1)]);
+    assert_eq!(ids(&leased(shard.run(lease_command_for_consumer("a", 9, 3)))), [(6, 1), (7, 1)]);
     shard.run(ack(&[(6, 1), (7, 1)]));
     shard.wait(30_001);
     shard.advance();
-    assert_eq!(leased(shard.run(lease_for("a", 9, 3))).len(), 3, "leases that ended do not count");
+    assert_eq!(leased(shard.run(lease_command_for_consumer("a", 9, 3))).len(), 3, "leases that ended do not count");
     audit(&shard.tables);
 }
 
@@ -94,10 +99,10 @@ fn leasing_stops_at_the_limit_per_consumer() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { max_in_flight_per_consumer: Some(2), ..SettingsPatch::default() }));
     shard.run(send(&["x"; 9]));
-    assert_eq!(leased(shard.run(lease_for("a", 9, 0))).len(), 2);
-    assert_eq!(leased(shard.run(lease_for("a", 9, 5))), []);
-    assert_eq!(leased(shard.run(lease_for("b", 9, 1))).len(), 1, "the smaller bound counts");
-    assert_eq!(leased(shard.run(lease_for("b", 9, 5))).len(), 1);
+    assert_eq!(leased(shard.run(lease_command_for_consumer("a", 9, 0))).len(), 2);
+    assert_eq!(leased(shard.run(lease_command_for_consumer("a", 9, 5))), []);
+    assert_eq!(leased(shard.run(lease_command_for_consumer("b", 9, 1))).len(), 1, "the smaller bound counts");
+    assert_eq!(leased(shard.run(lease_command_for_consumer("b", 9, 5))).len(), 1);
     assert_eq!(shard.sizes(), (5, 4));
     assert_eq!(leased(shard.run(take(9))).len(), 5, "what is taken is held by nobody");
     audit(&shard.tables);
@@ -122,26 +127,26 @@ fn lease_duration_defaults_to_the_queue_setting() {
     shard.run(make(SettingsPatch { lease_ms: Some(7_000), ..SettingsPatch::default() }));
     shard.run(send(&["a", "b"]));
     let deadline = |outcome| leased(outcome)[0].deadline.0;
-    assert_eq!(deadline(shard.run(lease_as(1, Receiver::Unnamed, false, 0))), START + 7_000);
-    assert_eq!(deadline(shard.run(lease_as(1, Receiver::Unnamed, false, 9_000))), START + 9_000);
+    assert_eq!(deadline(shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 0))), START + 7_000);
+    assert_eq!(deadline(shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 9_000))), START + 9_000);
 }
 
 #[test]
 fn retried_receive_returns_the_deliveries_it_still_holds() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d"]));
-    let first = leased(shard.run(lease_as(2, session(1), false, 30_000)));
-    shard.run(lease_as(1, session(2), false, 30_000));
+    let first = leased(shard.run(lease_command_for_receiver(2, session(1), false, 30_000)));
+    shard.run(lease_command_for_receiver(1, session(2), false, 30_000));
     shard.wait(5);
     let revision = shard.revision();
-    let again = leased(shard.run(lease_as(2, session(1), true, 30_000)));
+    let again = leased(shard.run(lease_command_for_receiver(2, session(1), true, 30_000)));
     assert_eq!(again, first, "same attempts, same deadlines");
     assert_eq!(shard.revision(), revision);
     shard.run(ack(&[(1, 1)]));
-    assert_eq!(ids(&leased(shard.run(lease_as(2, session(1), true, 30_000)))), [(2, 1)]);
+    assert_eq!(ids(&leased(shard.run(lease_command_for_receiver(2, session(1), true, 30_000)))), [(2, 1)]);
     shard.run(ack(&[(2, 1)]));
-    assert_eq!(ids(&leased(shard.run(lease_as(2, session(1), true, 30_000)))), [(4, 1)]);
-    assert_eq!(leased(shard.run(lease_as(2, session(3), true, 30_000))), []);
+    assert_eq!(ids(&leased(shard.run(lease_command_for_receiver(2, session(1), true, 30_000)))), [(4, 1)]);
+    assert_eq!(leased(shard.run(lease_command_for_receiver(2, session(3), true, 30_000))), []);
 }
 
 #[test]
@@ -149,7 +154,7 @@ fn retried_receive_does_not_return_an_expired_lease() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     let receiver = Receiver::Request { participant: "ann".parse().unwrap(), request_id: Bytes::from_static(b"r1") };
-    let receive = || lease_as(1, receiver.clone(), false, 1_000);
+    let receive = || lease_command_for_receiver(1, receiver.clone(), false, 1_000);
     assert_eq!(ids(&leased(shard.run(receive()))), [(1, 1)]);
     assert_eq!(ids(&leased(shard.run(receive()))), [(1, 1)], "a request id is always looked up");
     shard.wait(1_001);
@@ -228,7 +233,7 @@ fn leasing_mixed_priorities_skips_no_item() {
     let mut shard = Shard::with_room();
     for round in 0..20u8 {
         shard.run(send_with(&["x", "y"], || priority(round % 10)));
-        let taken = leased(shard.run(lease_for(&round.to_string(), 1, 0)));
+        let taken = leased(shard.run(lease_command_for_consumer(&round.to_string(), 1, 0)));
         assert_eq!(taken.len(), 1);
         if round % 2 == 0 {
             assert_eq!(results(shard.run(nack(&ids(&taken), None))), [Done]);
@@ -248,7 +253,7 @@ fn lease_without_ready_items_writes_nothing() {
     shard.run(send(&["a"]));
     shard.lease(1);
     let before = shard.tables.dump();
-    let receive: [Operation; 3] = [lease(5), take(5), lease_for("other", 5, 5)];
+    let receive: [Operation; 3] = [lease(5), take(5), lease_command_for_consumer("other", 5, 5)];
     for operation in receive {
         assert_eq!(leased(shard.run(operation)), []);
         assert_eq!(shard.tables.dump(), before);
@@ -290,7 +295,7 @@ fn unary_receive_has_a_higher_byte_limit_than_a_stream() {
             shard.run(send(&[large.as_str(); 8]));
         }
         assert_eq!(shard.lease(128).len(), of_call);
-        assert_eq!(leased(shard.run(stream_for("worker", 128, 128))).len(), of_stream);
+        assert_eq!(leased(shard.run(stream_lease_command("worker", 128, 128))).len(), of_stream);
         audit(&shard.tables);
     }
 }

@@ -338,7 +338,7 @@ fn purge_discards_waiting_items_and_keeps_leased_items() {
         ("high", priority(9)),
         ("late", late),
     ]));
-    let receive = |shard: &mut Shard| shard.run(lease_as(1, Receiver::Unnamed, false, 30_000));
+    let receive = |shard: &mut Shard| shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 30_000));
     receive(&mut shard);
     receive(&mut shard);
     assert_eq!(shard.places("jobs"), (1, 2, 1, 2));

@@ -45,8 +45,8 @@ fn shard_with_items_in_every_state() -> Shard {
         ("eight", late(8_000)),
         ("nine", ItemOptions { priority: 2, ..group("g") }),
     ]));
-    shard.run(lease_for("a", 1, 0));
-    shard.run(lease_for("b", 1, 0));
+    shard.run(lease_command_for_consumer("a", 1, 0));
+    shard.run(lease_command_for_consumer("b", 1, 0));
     shard.wait(3);
     audit(&shard.tables);
     shard
@@ -88,7 +88,7 @@ fn listed_item_includes_its_metadata_and_state() {
 }
 
 /// Checks that `read::item` finds exactly the listed items, with the same content. Returns their number.
-fn check_single_reads(shard: &Shard) -> usize {
+fn check_lookups_match_listing(shard: &Shard) -> usize {
     let places = [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped];
     let listed: Vec<_> = places.into_iter().flat_map(|place| all(shard, place, 100)).collect();
     for number in (0..300).chain([u64::MAX]) {
@@ -101,7 +101,7 @@ fn check_single_reads(shard: &Shard) -> usize {
 #[test]
 fn item_lookup_matches_the_listing_in_every_state() {
     let shard = shard_with_items_in_every_state();
-    assert_eq!(check_single_reads(&shard), 9);
+    assert_eq!(check_lookups_match_listing(&shard), 9);
     assert_eq!(read::item(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1), Ok(None));
 }
 
@@ -111,22 +111,22 @@ fn lookup_of_items_sent_in_one_batch_matches_the_listing_until_removal() {
     shard.run(send(&["x"; 128]));
     shard.run(send(&["a", "b", "c"]));
     shard.lease(5);
-    assert_eq!(check_single_reads(&shard), 131);
+    assert_eq!(check_lookups_match_listing(&shard), 131);
     shard.run(ack(&[(1, 1)]));
     shard.run(nack(&[(2, 1)], None));
     shard.run(reject(&[(4, 1)]));
     shard.run(cancel(&[7, 129]));
-    assert_eq!(check_single_reads(&shard), 127);
+    assert_eq!(check_lookups_match_listing(&shard), 127);
 }
 
 #[test]
 fn an_expired_item_is_not_found() {
     let mut shard = Shard::with_room();
     shard.run(send_each(&[("one", ttl(10))]));
-    assert_eq!(check_single_reads(&shard), 1);
+    assert_eq!(check_lookups_match_listing(&shard), 1);
     shard.wait(1_000);
     shard.advance();
-    assert_eq!(check_single_reads(&shard), 0);
+    assert_eq!(check_lookups_match_listing(&shard), 0);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn paging_continues_after_the_cursor_item_was_removed() {
 #[test]
 fn consumers_are_listed_with_their_lease_counts() {
     let mut shard = shard_with_items_in_every_state();
-    shard.run(lease_for("a", 1, 0));
+    shard.run(lease_command_for_consumer("a", 1, 0));
     let consumers = |shard: &Shard, limit| {
         let views = read::consumers(&shard.tables, GROUP, ROOM, &queue(), limit).unwrap();
         views.into_iter().map(|view| (view.name, view.leased, view.last_lease.0)).collect::<Vec<_>>()
@@ -208,7 +208,7 @@ fn reading_the_leases_of_a_consumer_returns_the_original_deliveries() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d", "e"]));
     let receiver = Receiver::Consumer { participant: ann() };
-    let receive = |most, receiver, lease_ms| lease_as(most, receiver, false, lease_ms);
+    let receive = |most, receiver, lease_ms| lease_command_for_receiver(most, receiver, false, lease_ms);
     let first = leased(shard.run(receive(2, receiver.clone(), 30_000)));
     shard.run(receive(1, Receiver::Unnamed, 30_000));
     let second = leased(shard.run(receive(1, receiver.clone(), 1_000)));

@@ -84,13 +84,17 @@ fn paused_queue_accepts_sends_but_delivers_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     let held = Receiver::Request { participant: "ann".parse().unwrap(), request_id: "r".into() };
-    shard.run(lease_as(1, held.clone(), false, 30_000));
+    shard.run(lease_command_for_receiver(1, held.clone(), false, 30_000));
     shard.run(configure(state(QueueState::Paused)));
     let applied = shard.entry(vec![send(&["c"]).into()]);
     assert_eq!((wakes(applied.effects), shard.sizes()), (vec![], (2, 1)), "nobody is woken for nothing");
     assert_eq!((shard.lease(9), leased(shard.run(take(9)))), (vec![], vec![]));
     assert!(!shard.view("jobs").can_deliver());
-    assert_eq!(ids(&leased(shard.run(lease_as(1, held, true, 30_000)))), [(1, 1)], "what is held stays held");
+    assert_eq!(
+        ids(&leased(shard.run(lease_command_for_receiver(1, held, true, 30_000)))),
+        [(1, 1)],
+        "what is held stays held"
+    );
     assert_eq!(results(shard.run(nack(&[(1, 1)], None))), [DeliveryResult::Done]);
 
     let applied = shard.entry(vec![configure(state(QueueState::Active)).into()]);
@@ -118,7 +122,7 @@ fn timers_still_fire_in_a_paused_queue() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     shard.run(send_each(&[("a", priority(0)), ("b", late), ("c", ttl(100))]));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.run(configure(state(QueueState::Paused)));
     shard.wait(1_001);
     let applied = shard.entry(vec![advance(512).into()]);
@@ -270,7 +274,7 @@ fn raising_the_limit_per_consumer_wakes_consumers() {
     shard.lease(1);
     for (most, is_told) in [(1, false), (2, true), (1, false), (0, true), (5, false)] {
         let effects = shard.entry(vec![configure(bound(most)).into()]).effects;
-        assert_eq!(all_freed(&effects).contains("jobs"), is_told, "{most}");
+        assert_eq!(queues_with_raised_consumer_limit(&effects).contains("jobs"), is_told, "{most}");
     }
 }
 
@@ -286,7 +290,7 @@ fn redelivery_delay_doubles_with_each_failure() {
     shard.run(make(settings));
     shard.run(send(&["a"]));
     for (attempt, wait) in [(1, 100), (2, 200), (3, 400), (4, 500), (5, 500)] {
-        shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
+        shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
         if attempt % 2 == 0 {
             shard.run(nack(&[(1, attempt)], None));
         } else {

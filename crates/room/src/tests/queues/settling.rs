@@ -136,7 +136,7 @@ fn lease_extension_counts_from_now_and_defaults_to_the_queue_setting() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { lease_ms: Some(2_000), ..SettingsPatch::default() }));
     shard.run(send(&["a"]));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 0));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 0));
     for _ in 0..5 {
         shard.wait(1_500);
         shard.advance();

@@ -10,8 +10,8 @@ use DeliveryResult::{AlreadyDone, Done, Stale};
 fn expired_lease_requeues_the_item_in_its_original_order() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 1_000));
-    shard.run(lease_as(1, Receiver::Unnamed, false, 50_000));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
+    shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 50_000));
     assert_eq!(shard.next_due(), Some(START + 1_001));
     shard.wait(1_001);
     let applied = shard.entry(vec![advance(512).into()]);

@@ -9,7 +9,7 @@ fn permanently_rejected_update_is_reported_once_and_not_requested_again() {
     harness.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&FIRST));
     let pushes = harness.pushes();
     let full = ApiError::document_too_large(10, 11);
-    let reason = not_saved(&hocuspocus(), &full.to_string());
+    let reason = not_saved_message(&hocuspocus(), &full.to_string());
     harness.refuse(pushes[0], full);
     let refused = hocuspocus().sync_status(false).unwrap();
     assert_eq!(harness.told(), [reason, refused.clone()], "and no word of the token");
@@ -34,7 +34,7 @@ fn picture(bytes: usize) -> Vec<u8> {
 fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
     for dialect in [Dialect::YWebsocket, hocuspocus()] {
         let reason = "a picture of 9 MB in `m`; at most 3 MB";
-        let named = not_saved(&dialect, reason);
+        let named = not_saved_message(&dialect, reason);
         for was_offline in [false, true] {
             let mut harness = opened(dialect.clone(), false);
             let image = picture((9 << 20) - 100);
@@ -151,7 +151,7 @@ fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
         let frames = harness.frames();
         let [(sequence, Request::PushUpdate(push))] = &frames[..] else { panic!("{frames:?}") };
         assert_eq!(push.update[..], [2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0]);
-        assert_eq!(harness.told(), [not_saved(&dialect, HOLES)], "before Hocuspocus counts as synced");
+        assert_eq!(harness.told(), [not_saved_message(&dialect, HOLES)], "before Hocuspocus counts as synced");
         harness.answer(*sequence, pushed());
         assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)));
         harness.event(update(&[1, 1, 3, 0, 4, 1, 1, b't', 1, b'y', 0], 0, false));
@@ -177,7 +177,7 @@ fn hocuspocus_editor_is_notified_once_that_a_value_awaits_an_upgrade() {
     });
     let refused = hocuspocus().sync_status(false).unwrap();
     harness.synced().hear(Message::Update(&picture(600 << 10)));
-    assert_eq!(harness.told(), [not_saved(&hocuspocus(), UPGRADED), refused.clone()]);
+    assert_eq!(harness.told(), [not_saved_message(&hocuspocus(), UPGRADED), refused.clone()]);
     harness.hear(Message::Update(&SECOND));
     let pushes = harness.pushes();
     harness.refuse(pushes[0], ApiError::need_sync());
@@ -222,7 +222,7 @@ fn document_full_error_is_reported_once_and_not_per_keystroke() {
     harness.synced().hear(Message::Update(&FIRST));
     let pushes = harness.pushes();
     let full = ApiError::document_too_large(10, 11);
-    let reason = frame_status(&full.into()).message;
+    let reason = to_session_frame_status(&full.into()).message;
     harness.refuse(pushes[0], ApiError::document_too_large(10, 11));
     assert_eq!(harness.told(), [plain.denied(&reason)]);
     for _ in 0..2 * MAX_SYNC_REQUESTS {
@@ -241,7 +241,7 @@ fn deletion_triggers_a_rate_limited_retry_of_rejected_updates() {
     harness.synced().hear(Message::Update(&FIRST));
     let pushes = harness.pushes();
     harness.refuse(pushes[0], full());
-    assert_eq!(harness.told(), [not_saved(&hocuspocus(), &full().to_string()), refused]);
+    assert_eq!(harness.told(), [not_saved_message(&hocuspocus(), &full().to_string()), refused]);
     let delete = |harness: &mut Harness| {
         harness.hear(Message::Update(&REMOVED));
         let pushes = harness.pushes();

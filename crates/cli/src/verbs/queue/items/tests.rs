@@ -100,14 +100,17 @@ fn delivery_prints_as_an_object_in_json_output() {
 
 #[test]
 fn tail_prints_one_line_per_delivery() {
-    assert_eq!(tail_head(), "DELIVERY    SEND TIME                 SENDER        BODY");
-    assert_eq!(tail_line(Output::Table, &delivery()), "12.2        2023-11-14T22:13:20Z      ann           {\"a\": 1}");
+    assert_eq!(tail_delivery_header_row(), "DELIVERY    SEND TIME                 SENDER        BODY");
+    assert_eq!(
+        format_tail_delivery(Output::Table, &delivery()),
+        "12.2        2023-11-14T22:13:20Z      ann           {\"a\": 1}"
+    );
     let text = v1::Delivery { body: "a\nb".into(), content_type: String::new(), ..delivery() };
     let expected = "{\"attempt\":2,\"body\":\"a\\nb\",\"content_type\":\"\",\"dead_letter\":null,\"delivery\":\"12.2\",\
                     \"encoding\":\"text\",\"group\":\"g\",\"headers\":{\"trace\":\"7\"},\"item\":12,\
                     \"lease_remaining_ms\":29950,\"message_id\":\"m\",\"priority\":5,\"send_revision\":9,\
                     \"send_time\":\"2023-11-14T22:13:20Z\",\"sender\":\"ann\"}";
-    assert_eq!(tail_line(Output::Json, &text), expected);
+    assert_eq!(format_tail_delivery(Output::Json, &text), expected);
 }
 
 #[test]

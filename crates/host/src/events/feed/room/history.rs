@@ -197,7 +197,7 @@ impl History {
             }
             NextSource::Message => {
                 let message = self.messages.as_mut().and_then(|messages| messages.waiting.pop_front());
-                if let Some(message) = message.filter(|message| !view.at.is_own(message.session)) {
+                if let Some(message) = message.filter(|message| !view.at.is_subscribers_session(message.session)) {
                     backlog.push_event(message.revision, messages::encoded(&message));
                 }
             }
@@ -218,7 +218,7 @@ impl History {
 }
 
 fn push_change(at: &FeedContext, topics: &Topics, change: &StoredDocumentChange, backlog: &mut Backlog) {
-    if at.is_own(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
+    if at.is_subscribers_session(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
         return;
     }
     let event = changes::small(change.revision, Some(change.time), change.participant.as_ref(), &change.kind);

@@ -32,19 +32,19 @@ impl Topics {
         for topic in named {
             match topic {
                 Topic::Documents => {
-                    scope::documents(claims)?;
+                    scope::check_may_open_any_document(claims)?;
                     topics.documents = true;
                 }
                 Topic::Messages => {
-                    scope::messaging_read(claims)?;
+                    scope::check_may_read_messages(claims)?;
                     topics.messages = true;
                 }
                 Topic::Queues => {
-                    scope::queue_list(claims)?;
+                    scope::check_may_list_queues(claims)?;
                     topics.queues = true;
                 }
                 Topic::Participants => {
-                    scope::participants_list(claims)?;
+                    scope::check_may_list_participants(claims)?;
                     topics.participants = true;
                 }
                 Topic::Unspecified => return Err(Fault::field_invalid("topics", "holds a value that is not a Topic")),

@@ -156,7 +156,7 @@ proptest! {
             fresh += 1;
             match act {
                 Act::Attach { session, name, color, lease_s, replace } => {
-                    let attaching = by_session(&format!("ada#{name}"), SessionId([session; 16]));
+                    let attaching = session_attach_request(&format!("ada#{name}"), SessionId([session; 16]));
                     let attaching = AttachRequest { lease_ms: lease_s * 1_000, replace, ..attaching };
                     let attaching = with_color(attaching, &color.to_string());
                     if let Ok(attached) = room.attach(now, attaching, uid(fresh)) {
@@ -164,7 +164,7 @@ proptest! {
                     }
                 }
                 Act::Call { name, uid: known, color, replace } => {
-                    let attaching = AttachRequest { replace, ..by_call(&format!("ada#{name}"), Some(uid(known))) };
+                    let attaching = AttachRequest { replace, ..unary_attach_request(&format!("ada#{name}"), Some(uid(known))) };
                     if let Ok(attached) = room.attach(now, with_color(attaching, &color.to_string()), uid(fresh)) {
                         signs.insert(attached.uid, (now, LEASE_MS));
                     }

@@ -191,7 +191,7 @@ impl Queue {
     }
 
     /// Drops the recorded expired leases of consumers that hold no lease.
-    pub fn forget_losses(&mut self) {
+    pub fn forget_expired_leases_of_idle_consumers(&mut self) {
         let holders: BTreeSet<String> = self.leased().map(|(_, _, consumer)| consumer.to_owned()).collect();
         self.losses.retain(|consumer, _| holders.contains(consumer));
     }
@@ -225,7 +225,7 @@ impl Queue {
 
     /// Requeues an item, with a delay if `wait` is not 0. Without a delay the item becomes ready, or is isolated if it
     /// may have crashed its consumer.
-    pub fn wait_again(&mut self, number: u64, wait: u64, now: u64) {
+    pub fn requeue_after_failure(&mut self, number: u64, wait: u64, now: u64) {
         let item = self.items.get_mut(&number).unwrap();
         item.place = match wait {
             0 if item.is_suspect() => {
@@ -263,7 +263,7 @@ impl Queue {
     }
 
     /// Forgets the message id of a removed item.
-    pub fn forget_message(&mut self, number: u64, item: &Item) {
+    pub fn message_id_expiry_key(&mut self, number: u64, item: &Item) {
         let known_until = item.send_time + self.settings.deduplication_window_ms;
         self.messages.retain(|_, message| *message != (number, known_until));
     }
@@ -279,7 +279,7 @@ impl Queue {
 
     /// Drops items so that `more` new items fit, and returns the dropped bodies. Returns `None` if the new items cannot
     /// fit.
-    pub fn make_room(&mut self, more: usize) -> Option<Vec<Bytes>> {
+    pub fn drop_items_to_make_space(&mut self, more: usize) -> Option<Vec<Bytes>> {
         let too_many = (self.items.len() + more).saturating_sub(self.settings.max_items as usize);
         let mut dropped = Vec::new();
         for _ in 0..too_many {

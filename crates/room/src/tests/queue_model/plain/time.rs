@@ -63,7 +63,7 @@ impl Model {
                         let body = queue.remove(number).body;
                         queue.totals.expired += 1;
                         is_seen = true;
-                        self.record_end(body, ItemEnd::Expired);
+                        self.record_item_removal(body, ItemEnd::Expired);
                         continue;
                     }
                 };
@@ -79,7 +79,7 @@ impl Model {
     }
 
     /// Drops the acknowledgements that the shard has expired, and checks that none expired early.
-    pub fn follow_acked(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
+    pub fn sync_expired_acks_from_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {
             let stays = is_remembered(*number);

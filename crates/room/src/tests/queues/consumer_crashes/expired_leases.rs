@@ -6,20 +6,20 @@ use super::*;
 use crate::Receiver;
 
 /// Receives one item with a separate unary call, as each thread of a worker does.
-fn received_by_thread(shard: &mut Shard) -> Vec<(u64, u32)> {
-    received_for(shard, 30_000)
+fn receive_one_by_unary_call(shard: &mut Shard) -> Vec<(u64, u32)> {
+    receive_one_with_lease_duration(shard, 30_000)
 }
 
-/// Like [`received_by_thread`], with the given lease duration.
-fn received_for(shard: &mut Shard, lease_ms: u64) -> Vec<(u64, u32)> {
+/// Like [`receive_one_by_unary_call`], with the given lease duration.
+fn receive_one_with_lease_duration(shard: &mut Shard, lease_ms: u64) -> Vec<(u64, u32)> {
     let receiver = Receiver::Consumer { participant: "ann".parse().unwrap() };
-    ids(&leased(shard.run(lease_as(1, receiver, false, lease_ms))))
+    ids(&leased(shard.run(lease_command_for_receiver(1, receiver, false, lease_ms))))
 }
 
 /// Returns a shard in which `items` items were each leased by a thread of one worker, and all the leases have expired.
-fn lost_by_threads(settings: SettingsPatch, items: usize) -> Shard {
+fn shard_with_expired_leases_of_one_worker(settings: SettingsPatch, items: usize) -> Shard {
     let mut shard = sent(settings, items);
-    (0..items).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
+    (0..items).for_each(|_| assert_eq!(receive_one_by_unary_call(&mut shard).len(), 1));
     shard.wait(30_001);
     shard.advance();
     shard
@@ -28,8 +28,8 @@ fn lost_by_threads(settings: SettingsPatch, items: usize) -> Shard {
 #[test]
 fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
     let mut shard = sent(attempts(1), 4);
-    (0..3).for_each(|_| assert_eq!(received_by_thread(&mut shard).len(), 1));
-    shard.run(lease_for("another", 1, 0));
+    (0..3).for_each(|_| assert_eq!(receive_one_by_unary_call(&mut shard).len(), 1));
+    shard.run(lease_command_for_consumer("another", 1, 0));
     shard.wait(30_001);
     // The work limit of 3 lets the first `Advance` expire only the leases of items 1 and 2.
     assert_eq!(shard.run(advance(3)), Outcome::Advanced { more: true });
@@ -43,9 +43,9 @@ fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
 fn leases_that_expire_within_half_a_lease_count_as_one_crash() {
     for (apart, expected) in [(15_000, vec![]), (15_001, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
-        received_by_thread(&mut shard);
+        receive_one_by_unary_call(&mut shard);
         shard.wait(apart);
-        received_by_thread(&mut shard);
+        receive_one_by_unary_call(&mut shard);
         for wait in [30_001 - apart, apart] {
             shard.wait(wait);
             shard.advance();
@@ -92,12 +92,12 @@ fn shortened_leases_count_as_one_crash_only_if_they_expire_within_half_the_new_d
 fn expired_short_lease_is_not_treated_as_a_crash_while_the_consumer_holds_long_leases() {
     let mut shard = sent(attempts(9), 5);
     for item in 1..=5 {
-        assert_eq!(received_for(&mut shard, 5_000), [(item, 1)]);
+        assert_eq!(receive_one_with_lease_duration(&mut shard, 5_000), [(item, 1)]);
         shard.wait(5_001);
         shard.advance();
         audit(&shard.tables);
         assert_eq!(shard.places("jobs"), (6 - item, item - 1, 0, 0), "no item is isolated");
-        assert_eq!(received_for(&mut shard, HOUR_MS), [(item, 2)]);
+        assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(item, 2)]);
     }
 }
 
@@ -106,23 +106,23 @@ fn expired_short_lease_of_a_redelivered_item_is_not_treated_as_a_crash() {
     let mut shard = sent(attempts(9), 3);
     shard.lease(3);
     shard.run(nack(&[(1, 1), (2, 1), (3, 1)], None));
-    assert_eq!(received_for(&mut shard, HOUR_MS), [(1, 2)]);
+    assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(1, 2)]);
     for item in 2..=3 {
-        assert_eq!(received_for(&mut shard, 5_000), [(item, 2)]);
+        assert_eq!(receive_one_with_lease_duration(&mut shard, 5_000), [(item, 2)]);
         shard.wait(5_001);
         shard.advance();
         audit(&shard.tables);
         assert_eq!(shard.places("jobs"), (4 - item, item - 1, 0, 0), "no item is isolated");
-        assert_eq!(received_for(&mut shard, HOUR_MS), [(item, 3)]);
+        assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(item, 3)]);
     }
 }
 
 #[test]
 fn expired_long_lease_counts_as_attempt_while_the_consumer_holds_short_leases() {
     let mut shard = sent(attempts(1), 2);
-    assert_eq!(received_for(&mut shard, HOUR_MS), [(1, 1)]);
+    assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(1, 1)]);
     shard.wait(HOUR_MS - 1_000);
-    assert_eq!(received_for(&mut shard, 5_000), [(2, 1)]);
+    assert_eq!(receive_one_with_lease_duration(&mut shard, 5_000), [(2, 1)]);
     shard.wait(1_001);
     shard.advance();
     audit(&shard.tables);
@@ -132,13 +132,13 @@ fn expired_long_lease_counts_as_attempt_while_the_consumer_holds_short_leases() 
 #[test]
 fn crash_is_recognised_after_the_worker_restarted_and_lost_another_lease() {
     let mut shard = sent(attempts(1), 4);
-    assert_eq!(received_by_thread(&mut shard), [(1, 1)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 1)]);
     shard.wait(10_000);
-    assert_eq!(received_by_thread(&mut shard), [(2, 1)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(2, 1)]);
     // The worker crashes while it holds items 1 and 2. After its restart it receives two more items.
     shard.wait(19_000);
-    assert_eq!(received_for(&mut shard, 5_000), [(3, 1)]);
-    assert_eq!(received_for(&mut shard, HOUR_MS), [(4, 1)]);
+    assert_eq!(receive_one_with_lease_duration(&mut shard, 5_000), [(3, 1)]);
+    assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(4, 1)]);
     // Let the leases expire one by one: item 1 after 30 seconds, item 3 after 34 and item 2 after 40.
     for wait in [1_001, 4_000, 6_000] {
         shard.wait(wait);
@@ -150,9 +150,9 @@ fn crash_is_recognised_after_the_worker_restarted_and_lost_another_lease() {
 
 #[test]
 fn two_crashes_of_a_worker_with_threads_make_no_dead_letters() {
-    let mut shard = lost_by_threads(attempts(2), 3);
-    assert_eq!(received_by_thread(&mut shard), [(1, 2)]);
-    assert_eq!(received_by_thread(&mut shard), [], "one item at a time");
+    let mut shard = shard_with_expired_leases_of_one_worker(attempts(2), 3);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 2)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [], "one item at a time");
     shard.wait(30_001);
     shard.advance();
     audit(&shard.tables);
@@ -164,7 +164,7 @@ fn item_that_crashes_a_worker_with_threads_is_the_only_dead_letter() {
     let mut shard = sent(attempts(2), 5);
     let (mut done, mut crashes) = (Vec::new(), 0);
     for _ in 0..9 {
-        let held: Vec<_> = (0..3).flat_map(|_| received_by_thread(&mut shard)).collect();
+        let held: Vec<_> = (0..3).flat_map(|_| receive_one_by_unary_call(&mut shard)).collect();
         if held.iter().any(|(item, _)| *item == 2) {
             crashes += 1;
             shard.wait(30_001);
@@ -183,15 +183,15 @@ fn item_that_crashes_a_worker_with_threads_is_the_only_dead_letter() {
 
 #[test]
 fn receive_calls_of_one_consumer_hold_one_crash_suspect_item_at_a_time() {
-    let mut shard = lost_by_threads(attempts(1), 3);
+    let mut shard = shard_with_expired_leases_of_one_worker(attempts(1), 3);
     shard.run(send(&["new"]));
-    assert_eq!(received_by_thread(&mut shard), [(1, 2)]);
-    assert_eq!(received_by_thread(&mut shard), [(4, 1)], "other items go on");
-    assert_eq!(received_by_thread(&mut shard), []);
-    assert_eq!(ids(&leased(shard.run(lease_for("another", 9, 0)))), [(2, 2)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 2)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(4, 1)], "other items go on");
+    assert_eq!(receive_one_by_unary_call(&mut shard), []);
+    assert_eq!(ids(&leased(shard.run(lease_command_for_consumer("another", 9, 0)))), [(2, 2)]);
     let applied = shard.entry(vec![ack(&[(1, 2)]).into()]);
     assert_eq!(wakes(applied.effects), ["jobs"]);
-    assert_eq!(received_by_thread(&mut shard), [(3, 2)]);
+    assert_eq!(receive_one_by_unary_call(&mut shard), [(3, 2)]);
     audit(&shard.tables);
 }
 
@@ -200,9 +200,9 @@ fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
     // Test the crash both reported by the host and unreported. An unreported crash is noticed only when the leases
     // expire after 30 seconds. By then the isolation of item 2 has ended, so that item is ready instead of delayed.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
-        let mut shard = lost_by_threads(attempts(1), 2);
+        let mut shard = shard_with_expired_leases_of_one_worker(attempts(1), 2);
         shard.run(send(&["new"]));
-        let held: Vec<_> = (0..3).flat_map(|_| received_by_thread(&mut shard)).collect();
+        let held: Vec<_> = (0..3).flat_map(|_| receive_one_by_unary_call(&mut shard)).collect();
         assert_eq!(held, [(1, 2), (3, 1)]);
         if is_reported {
             restart_client(&mut shard, "worker");

@@ -103,7 +103,7 @@ impl Documents {
         self.ahead_bytes += document.ahead_bytes;
         self.known.insert(number, document);
         if self.ahead_bytes > MAX_AHEAD_BYTES {
-            self.known.values_mut().for_each(Document::forget_ahead);
+            self.known.values_mut().for_each(Document::clear_read_ahead);
             self.ahead_bytes = 0;
         }
     }
@@ -129,7 +129,7 @@ impl Document {
             let position = Revision(revision.0 - 1);
             let local = read::local_header(&tables, group, room, number).map_err(broken)?;
             if let Some(local) = local.filter(|local| self.base_is_next || position < local.kept_from) {
-                return self.take_base(view, (revision, number), upto, local, backlog).map(Some);
+                return self.push_compacted_state(view, (revision, number), upto, local, backlog).map(Some);
             }
             let read = read::document_updates(&tables, group, room, number, position, AHEAD_UPDATES, AHEAD_BYTES);
             self.ahead = read.map_err(broken)?.into();
@@ -147,14 +147,14 @@ impl Document {
             }
             let Some(update) = self.ahead.pop_front() else { break };
             self.ahead_bytes -= update.update.len();
-            if !view.at.is_own(update.session) {
+            if !view.at.is_subscribers_session(update.session) {
                 backlog.push_update(self.pushed(update));
             }
         }
         Ok(next.map(|last| Revision(last.0 + 1)))
     }
 
-    fn take_base(
+    fn push_compacted_state(
         &mut self,
         view: &View<'_>,
         (revision, number): (Revision, DocumentNumber),
@@ -192,7 +192,7 @@ impl Document {
         earlier.map_or(&self.path, |(_, path)| path)
     }
 
-    fn forget_ahead(&mut self) {
+    fn clear_read_ahead(&mut self) {
         self.ahead = VecDeque::new();
         self.ahead_bytes = 0;
     }
