@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use conclave_types::{DocumentPath, ParticipantName, ProjectId, QueueName, RoomName, Timestamp};
+use conclave_types::{DocumentPath, EntryKey, KeyPrefix, ParticipantName, ProjectId, QueueName, RoomName, Timestamp};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
@@ -47,7 +47,10 @@ pub struct Rights {
     pub rooms: RoomRights,
     pub queues: QueueRights,
     pub messaging: MessagingRights,
+    /// Access to documents, by their paths.
     pub sync: PathRights,
+    /// Access to the entries of the key-value state, by their keys.
+    pub state: PathRights,
 }
 
 /// Permissions on rooms. The default grants none.
@@ -90,7 +93,7 @@ pub struct MessagingRights {
     pub read: bool,
 }
 
-/// The documents that the participant may open and edit. The default grants none.
+/// The documents or state entries that the participant may read and change. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum PathRights {
     #[default]
@@ -208,26 +211,41 @@ impl Claims {
 
     /// True if the claims grant the scope `sync` (access to documents) for this path.
     pub fn may_open(&self, path: &DocumentPath) -> bool {
-        self.rights.admin || self.rights.sync.access(path).is_some()
+        self.rights.admin || self.rights.sync.access(path.as_str()).is_some()
     }
 
     /// True if the claims grant the scope `sync` (access to documents) for at least one path.
     pub fn may_open_any_document(&self) -> bool {
-        self.rights.admin
-            || match &self.rights.sync {
-                PathRights::None => false,
-                PathRights::All => true,
-                PathRights::Paths(paths) => !paths.is_empty(),
-            }
+        self.rights.admin || self.rights.sync.grants_any_path()
     }
 
     /// True if scope `sync` grants write access to this path. Creating, renaming and deleting count as edits.
     pub fn may_edit(&self, path: &DocumentPath) -> bool {
-        self.rights.admin || self.rights.sync.access(path) == Some(Access::Edit)
+        self.rights.admin || self.rights.sync.access(path.as_str()) == Some(Access::Edit)
+    }
+
+    /// True if scope `state` is granted for this key.
+    pub fn may_read_entry(&self, key: &EntryKey) -> bool {
+        self.rights.admin || self.rights.state.access(key.as_str()).is_some()
+    }
+
+    /// True if scope `state` grants write access to this key.
+    pub fn may_write_entry(&self, key: &EntryKey) -> bool {
+        self.rights.admin || self.rights.state.access(key.as_str()) == Some(Access::Edit)
+    }
+
+    /// True if scope `state` is granted for every key with this prefix.
+    pub fn may_read_prefix(&self, prefix: &KeyPrefix) -> bool {
+        self.rights.admin || self.rights.state.grants_all_paths_under(prefix.as_str())
+    }
+
+    /// True if scope `state` is granted for at least one key.
+    pub fn may_read_any_entry(&self) -> bool {
+        self.rights.admin || self.rights.state.grants_any_path()
     }
 }
 
-/// Level of access to a document.
+/// Level of access to a document or state entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
     Read,
@@ -235,7 +253,24 @@ enum Access {
 }
 
 impl PathRights {
-    fn access(&self, path: &DocumentPath) -> Option<Access> {
+    fn grants_any_path(&self) -> bool {
+        match self {
+            PathRights::None => false,
+            PathRights::All => true,
+            PathRights::Paths(paths) => !paths.is_empty(),
+        }
+    }
+
+    fn grants_all_paths_under(&self, prefix: &str) -> bool {
+        let covers = |pattern: &PathPattern| matches!(pattern, PathPattern::Prefix(_)) && pattern.matches(prefix);
+        match self {
+            PathRights::None => false,
+            PathRights::All => true,
+            PathRights::Paths(paths) => paths.iter().any(|granted| covers(&granted.pattern)),
+        }
+    }
+
+    fn access(&self, path: &str) -> Option<Access> {
         match self {
             PathRights::None => None,
             PathRights::All => Some(Access::Edit),
@@ -248,10 +283,10 @@ impl PathRights {
 }
 
 impl PathPattern {
-    fn matches(&self, path: &DocumentPath) -> bool {
+    fn matches(&self, path: &str) -> bool {
         match self {
-            PathPattern::Exact(exact) => path.as_str() == exact,
-            PathPattern::Prefix(prefix) => path.as_str().starts_with(prefix),
+            PathPattern::Exact(exact) => path == exact,
+            PathPattern::Prefix(prefix) => path.starts_with(prefix),
         }
     }
 }

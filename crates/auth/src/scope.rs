@@ -1,5 +1,5 @@
-//! Converts between rights and the JSON of a token's `api` grant. The format is MeshAgent's, extended with the section
-//! `rooms` and the right `messaging.read`.
+//! Converts between rights and the JSON of a token's `api` grant. The format is MeshAgent's, extended with the sections
+//! `rooms` and `state` and the right `messaging.read`.
 //!
 //! An absent section denies access. Within a section, an absent or null list of names or paths means "all". Sections
 //! for features that this version does not have are ignored.
@@ -21,6 +21,8 @@ pub(crate) struct ApiScope {
     messaging: Option<MessagingSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     sync: Option<SyncSection>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    state: Option<StateSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
 }
@@ -59,6 +61,14 @@ struct MessagingSection {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct SyncSection {
+    #[serde(default)]
+    paths: Option<Vec<PathGrant>>,
+}
+
+/// Has the form of [`SyncSection`], but refuses unknown fields: a misspelled `paths` would otherwise grant all keys.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StateSection {
     #[serde(default)]
     paths: Option<Vec<PathGrant>>,
 }
@@ -105,7 +115,16 @@ impl ApiScope {
             rooms: rooms.unwrap_or_default(),
             queues,
             messaging: messaging.unwrap_or_default(),
-            sync: self.sync.as_ref().map(sync_rights_from_section).unwrap_or_default(),
+            sync: self
+                .sync
+                .as_ref()
+                .map(|section| path_rights_from_grants(section.paths.as_deref()))
+                .unwrap_or_default(),
+            state: self
+                .state
+                .as_ref()
+                .map(|section| path_rights_from_grants(section.paths.as_deref()))
+                .unwrap_or_default(),
         })
     }
 
@@ -125,7 +144,8 @@ impl ApiScope {
                 send,
                 read: receive,
             }),
-            sync: sync_rights_to_section(&rights.sync),
+            sync: section_for_path_rights(&rights.sync, |paths| SyncSection { paths }),
+            state: section_for_path_rights(&rights.state, |paths| StateSection { paths }),
             admin: rights.admin.then_some(AdminSection {}),
         }
     }
@@ -150,20 +170,20 @@ fn queues_to_names(queues: &Queues) -> Option<Vec<String>> {
     }
 }
 
-fn sync_rights_from_section(section: &SyncSection) -> PathRights {
+fn path_rights_from_grants(grants: Option<&[PathGrant]>) -> PathRights {
     let granted = |grant: &PathGrant| GrantedPath { pattern: grant.path.as_str().into(), read_only: grant.read_only };
-    match &section.paths {
+    match grants {
         None => PathRights::All,
         Some(paths) => PathRights::Paths(paths.iter().map(granted).collect()),
     }
 }
 
-fn sync_rights_to_section(sync: &PathRights) -> Option<SyncSection> {
+fn section_for_path_rights<S>(rights: &PathRights, section: fn(Option<Vec<PathGrant>>) -> S) -> Option<S> {
     let grant = |granted: &GrantedPath| PathGrant { path: granted.pattern.to_string(), read_only: granted.read_only };
-    match sync {
+    match rights {
         PathRights::None => None,
-        PathRights::All => Some(SyncSection { paths: None }),
-        PathRights::Paths(paths) => Some(SyncSection { paths: Some(paths.iter().map(grant).collect()) }),
+        PathRights::All => Some(section(None)),
+        PathRights::Paths(paths) => Some(section(Some(paths.iter().map(grant).collect()))),
     }
 }
 

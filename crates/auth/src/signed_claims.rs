@@ -66,7 +66,7 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
-    let Rights { admin, rooms, queues, messaging, sync } = &claims.rights;
+    let Rights { admin, rooms, queues, messaging, sync, state } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
@@ -86,7 +86,8 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             messaging_list: messaging.list,
             messaging_send: messaging.send,
             messaging_read: messaging.read,
-            sync: sync_to_wire(sync),
+            sync: path_rights_to_wire(sync),
+            state: path_rights_to_wire(state),
         }),
         expires_ms: claims.expires.0,
         signed_ms: now.0,
@@ -104,10 +105,10 @@ fn queues_to_wire(queues: &Queues) -> Option<wire::QueueRights> {
     }
 }
 
-fn sync_to_wire(sync: &PathRights) -> Option<wire::PathRights> {
+fn path_rights_to_wire(rights: &PathRights) -> Option<wire::PathRights> {
     let path =
         |granted: &GrantedPath| wire::GrantedPath { path: granted.pattern.to_string(), read_only: granted.read_only };
-    match sync {
+    match rights {
         PathRights::None => None,
         PathRights::All => Some(wire::PathRights { all: true, paths: Vec::new() }),
         PathRights::Paths(paths) => Some(wire::PathRights { all: false, paths: paths.iter().map(path).collect() }),
@@ -141,7 +142,8 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
                 send: rights.messaging_send,
                 read: rights.messaging_read,
             },
-            sync: sync_from_wire(rights.sync),
+            sync: path_rights_from_wire(rights.sync),
+            state: path_rights_from_wire(rights.state),
         },
         expires: Timestamp(message.expires_ms),
     })
@@ -158,12 +160,12 @@ fn queues_from_wire(rights: Option<wire::QueueRights>) -> Option<Queues> {
     }
 }
 
-fn sync_from_wire(sync: Option<wire::PathRights>) -> PathRights {
+fn path_rights_from_wire(rights: Option<wire::PathRights>) -> PathRights {
     let path = |path: wire::GrantedPath| GrantedPath { pattern: path.path.as_str().into(), read_only: path.read_only };
-    match sync {
+    match rights {
         None => PathRights::None,
-        Some(sync) if sync.all => PathRights::All,
-        Some(sync) => PathRights::Paths(sync.paths.into_iter().map(path).collect()),
+        Some(rights) if rights.all => PathRights::All,
+        Some(rights) => PathRights::Paths(rights.paths.into_iter().map(path).collect()),
     }
 }
 

@@ -175,6 +175,8 @@ conclave_proto::for_each_stream!(stream_requests);
 
 impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}
+/// A stream that is lost in the middle of a snapshot gets a new snapshot, from part 0.
+impl Resumable for WatchEntriesRequest {}
 impl Resumable for OpenDocumentRequest {}
 /// A resumed stream first resends the deliveries that the consumer holds, so a delivery may arrive twice with the same
 /// attempt number. The exception is a broken connection between client and gateway, which counts as a consumer crash.

@@ -1,8 +1,9 @@
 //! Builds the limits that `Welcome` and `GetLimits` report to clients.
 
 use conclave_types::limits::{
-    MAX_BATCH_ITEMS, MAX_DOCUMENT_BYTES, MAX_FRAME_BYTES, MAX_ITEM_BYTES, MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS,
-    MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES, MAX_UNARY_BYTES, MAX_UPDATE_BYTES, SESSION_EXPIRY_MS,
+    MAX_BATCH_ITEMS, MAX_DOCUMENT_BYTES, MAX_ENTRY_BYTES, MAX_FRAME_BYTES, MAX_ITEM_BYTES, MAX_MESSAGE_BYTES,
+    MAX_SUBSCRIPTIONS, MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES, MAX_UNARY_BYTES, MAX_UPDATE_BYTES,
+    SESSION_EXPIRY_MS,
 };
 
 use crate::time;
@@ -22,6 +23,7 @@ pub fn limits() -> Limits {
         max_subscriptions: MAX_SUBSCRIPTIONS as u32,
         max_request_bytes: MAX_UNARY_BYTES as u32,
         max_document_bytes: MAX_DOCUMENT_BYTES,
+        max_entry_bytes: MAX_ENTRY_BYTES as u32,
     }
 }
 

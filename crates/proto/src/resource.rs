@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use conclave_types::{DocumentPath, NameError, ParticipantName, QueueName, RoomName};
+use conclave_types::{DocumentPath, EntryKey, NameError, ParticipantName, QueueName, RoomName};
 
 /// `rooms/{room}`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,6 +25,13 @@ pub struct DocumentResource {
     pub path: DocumentPath,
 }
 
+/// `rooms/{room}/state/{key}`; the key may have slashes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct EntryPath {
+    pub room: RoomName,
+    pub key: EntryKey,
+}
+
 /// `rooms/{room}/participants/{participant}`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ParticipantPath {
@@ -43,6 +50,8 @@ pub enum SubscribedResource {
     Ephemeral(RoomName),
     /// `rooms/{room}/participants`.
     Participants(RoomName),
+    /// `rooms/{room}/state`.
+    State(RoomName),
     /// `rooms/{room}/documents/{path}`.
     Document(RoomName, DocumentPath),
     /// `rooms/{room}/queues/{queue}`.
@@ -61,8 +70,9 @@ pub enum ResourceError {
 const ROOM_FORM: &str = "rooms/{room}";
 const QUEUE_FORM: &str = "rooms/{room}/queues/{queue}";
 const DOCUMENT_FORM: &str = "rooms/{room}/documents/{path}";
+const ENTRY_FORM: &str = "rooms/{room}/state/{key}";
 const PARTICIPANT_FORM: &str = "rooms/{room}/participants/{participant}";
-const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ephemeral, /participants, \
+const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ephemeral, /participants, /state, \
      /documents/{path} or /queues/{queue}";
 
 /// Returns the room part of a resource name, which is all that routing needs.
@@ -99,6 +109,15 @@ impl FromStr for DocumentResource {
     }
 }
 
+impl FromStr for EntryPath {
+    type Err = ResourceError;
+
+    fn from_str(text: &str) -> Result<Self, ResourceError> {
+        let (room, key) = split_room_and_child_name(text, "state/", ENTRY_FORM)?;
+        Ok(EntryPath { room, key: key.parse()? })
+    }
+}
+
 impl FromStr for ParticipantPath {
     type Err = ResourceError;
 
@@ -118,6 +137,7 @@ impl FromStr for SubscribedResource {
             Some("messages") => Ok(SubscribedResource::Messages(room)),
             Some("ephemeral") => Ok(SubscribedResource::Ephemeral(room)),
             Some("participants") => Ok(SubscribedResource::Participants(room)),
+            Some("state") => Ok(SubscribedResource::State(room)),
             Some(rest) => match (rest.strip_prefix("documents/"), rest.strip_prefix("queues/")) {
                 (Some(path), _) => Ok(SubscribedResource::Document(room, path.parse()?)),
                 (None, Some(queue)) => Ok(SubscribedResource::Queue(room, queue.parse()?)),
@@ -135,6 +155,7 @@ impl SubscribedResource {
             | SubscribedResource::Messages(room)
             | SubscribedResource::Ephemeral(room)
             | SubscribedResource::Participants(room)
+            | SubscribedResource::State(room)
             | SubscribedResource::Document(room, _)
             | SubscribedResource::Queue(room, _) => room,
         }
@@ -179,6 +200,12 @@ impl fmt::Display for DocumentResource {
     }
 }
 
+impl fmt::Display for EntryPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "rooms/{}/state/{}", self.room, self.key)
+    }
+}
+
 impl fmt::Display for ParticipantPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rooms/{}/participants/{}", self.room, self.participant)
@@ -192,6 +219,7 @@ impl fmt::Display for SubscribedResource {
             SubscribedResource::Messages(room) => write!(f, "rooms/{room}/messages"),
             SubscribedResource::Ephemeral(room) => write!(f, "rooms/{room}/ephemeral"),
             SubscribedResource::Participants(room) => write!(f, "rooms/{room}/participants"),
+            SubscribedResource::State(room) => write!(f, "rooms/{room}/state"),
             SubscribedResource::Document(room, path) => write!(f, "rooms/{room}/documents/{path}"),
             SubscribedResource::Queue(room, queue) => write!(f, "rooms/{room}/queues/{queue}"),
         }

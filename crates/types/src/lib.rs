@@ -10,6 +10,7 @@ pub mod level;
 pub mod limits;
 pub mod names;
 pub mod position;
+pub mod selector;
 
 pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};
@@ -18,5 +19,6 @@ pub use ids::{
     ShardId, Slot,
 };
 pub use level::FeatureLevel;
-pub use names::{DocumentPath, NameError, ParticipantName, ProjectId, QueueName, RoomName};
+pub use names::{DocumentPath, EntryKey, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName};
 pub use position::{Revision, Sequence, Timestamp};
+pub use selector::KeySelector;

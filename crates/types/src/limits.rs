@@ -139,3 +139,18 @@ pub const DEFAULT_PRESENCE_LEASE_MS: u64 = 30_000;
 pub const PRESENCE_LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 5_000..=5 * 60 * 1_000;
 /// Maximum number of subscriptions in one session.
 pub const MAX_SUBSCRIPTIONS: usize = 1_000;
+/// Maximum size of a state entry's value.
+pub const MAX_ENTRY_BYTES: usize = 256 << 10;
+/// Allowed range for a state entry's time to live.
+pub const ENTRY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60 * 60 * 1_000;
+/// Default and allowed range for the number of a room's state entries.
+pub const DEFAULT_MAX_ENTRIES: u64 = 100_000;
+pub const MAX_ENTRIES_RANGE: std::ops::RangeInclusive<u64> = 1..=10_000_000;
+/// Default and allowed range for the number of changes of its state entries that a room keeps. A condition on a prefix
+/// may have to read all of them.
+pub const DEFAULT_MAX_CHANGES: u64 = 10_000;
+pub const MAX_CHANGES_RANGE: std::ops::RangeInclusive<u64> = 1..=100_000;
+/// Default limits on the total size of a room's state entries and of their kept changes, and the allowed range of both.
+pub const DEFAULT_MAX_STATE_BYTES: u64 = 1 << 30;
+pub const DEFAULT_MAX_CHANGE_BYTES: u64 = 256 << 20;
+pub const STATE_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;

@@ -85,6 +85,28 @@ name!(
     is_canonical_document_path,
     "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
 );
+name!(
+    /// The key of an entry in a room's key-value state.
+    EntryKey,
+    "key",
+    is_key,
+    "must be 1 to 512 bytes of UTF-8 without control characters"
+);
+name!(
+    /// The start of the keys of some state entries. The empty prefix matches all keys.
+    KeyPrefix,
+    "prefix",
+    is_key_prefix,
+    "must be at most 512 bytes of UTF-8 without control characters"
+);
+
+fn is_key(text: &str) -> bool {
+    !text.is_empty() && is_key_prefix(text)
+}
+
+fn is_key_prefix(text: &str) -> bool {
+    text.len() <= 512 && !text.contains(char::is_control)
+}
 
 fn is_dns_label(text: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';

@@ -98,6 +98,7 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::SubscriptionLimit
         | ErrorReason::DocumentLimit
         | ErrorReason::VersionLimit
+        | ErrorReason::StateFull
         | ErrorReason::ParticipantLimit => "yes, once below the limit",
         ErrorReason::ParticipantNameHeld => "yes, once the name is free",
         ErrorReason::NotYetAvailable => "yes, after the upgrade",

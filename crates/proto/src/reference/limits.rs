@@ -76,7 +76,7 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 8] {
+fn groups() -> [(&'static str, Vec<Limit>); 9] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
@@ -84,6 +84,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 8] {
         ("Queues", queues()),
         ("Items", items()),
         ("Documents", documents()),
+        ("State", state()),
         ("Messages and participants", message_and_participant_limits()),
         ("The cluster", cluster()),
     ]
@@ -277,6 +278,37 @@ fn message_and_participant_limits() -> Vec<Limit> {
         .default(time(DEFAULT_PRESENCE_LEASE_MS))
         .refused(ErrorReason::FieldInvalid)
         .reported_in("AttachParticipantResponse.lease"),
+    ]
+}
+
+fn state() -> Vec<Limit> {
+    let oldest_are_deleted = "the oldest are deleted";
+    vec![
+        limit("an entry's value", "MAX_ENTRY_BYTES", to(bytes(MAX_ENTRY_BYTES as u64)))
+            .reported_in("Welcome.limits.max_entry_bytes"),
+        limit("an entry's time to live", "ENTRY_TTL_RANGE_MS", range(ENTRY_TTL_RANGE_MS, time))
+            .default("none".to_owned())
+            .refused(ErrorReason::FieldInvalid),
+        limit("entries of a room", "DEFAULT_MAX_ENTRIES MAX_ENTRIES_RANGE", range(MAX_ENTRIES_RANGE, count))
+            .default(count(DEFAULT_MAX_ENTRIES))
+            .refused(ErrorReason::StateFull)
+            .reported_in("DescribeStateResponse.limits.max_entries"),
+        limit(
+            "bytes of a room's entries",
+            "DEFAULT_MAX_STATE_BYTES STATE_BYTES_RANGE",
+            range(STATE_BYTES_RANGE, bytes),
+        )
+        .default(bytes(DEFAULT_MAX_STATE_BYTES))
+        .refused(ErrorReason::StateFull)
+        .reported_in("DescribeStateResponse.limits.max_bytes"),
+        limit("kept changes of entries", "DEFAULT_MAX_CHANGES MAX_CHANGES_RANGE", range(MAX_CHANGES_RANGE, count))
+            .default(count(DEFAULT_MAX_CHANGES))
+            .then(oldest_are_deleted)
+            .reported_in("DescribeStateResponse.limits.max_changes"),
+        limit("bytes of the kept changes", "DEFAULT_MAX_CHANGE_BYTES", range(STATE_BYTES_RANGE, bytes))
+            .default(bytes(DEFAULT_MAX_CHANGE_BYTES))
+            .then(oldest_are_deleted)
+            .reported_in("DescribeStateResponse.limits.max_change_bytes"),
     ]
 }
 

@@ -93,6 +93,13 @@ impl ApiError {
             .with("revision", revision)
     }
 
+    /// The room keeps only the changes of its state after the revision `kept_after`.
+    pub fn revision_too_old(field: &str, kept_after: u64) -> Self {
+        let message =
+            format!("{field} is too old: the room keeps only the changes after revision {kept_after}; read again");
+        ApiError::new(ErrorReason::RevisionTooOld, message).with("field", field).with("kept_after_revision", kept_after)
+    }
+
     pub fn document_not_found(path: &str) -> Self {
         ApiError::new(ErrorReason::DocumentNotFound, format!("the document {path} does not exist"))
     }

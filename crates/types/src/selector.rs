@@ -1,0 +1,25 @@
+//! Selects some of a room's state entries by their keys.
+
+use crate::{EntryKey, KeyPrefix};
+
+/// The entries that a request is about: a single key, or all keys with a prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeySelector {
+    Key(EntryKey),
+    Prefix(KeyPrefix),
+}
+
+impl KeySelector {
+    pub fn matches(&self, key: &EntryKey) -> bool {
+        match self {
+            KeySelector::Key(selected) => selected == key,
+            KeySelector::Prefix(prefix) => prefix.matches(key),
+        }
+    }
+}
+
+impl KeyPrefix {
+    pub fn matches(&self, key: &EntryKey) -> bool {
+        key.as_bytes().starts_with(self.as_bytes())
+    }
+}
