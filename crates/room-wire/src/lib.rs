@@ -7,6 +7,7 @@
 
 pub mod log;
 
+pub mod entries;
 pub mod items;
 pub mod refusal;
 pub mod results;

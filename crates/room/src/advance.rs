@@ -12,6 +12,7 @@ use conclave_types::{Revision, RoomUid, Timestamp};
 
 use crate::document::delete::delete_clocks_and_versions_step;
 use crate::document::former;
+use crate::entry::expire::remove_expired;
 use crate::keys::Due;
 use crate::message::trim::trim;
 use crate::queue::expire as queue;
@@ -83,7 +84,7 @@ impl Apply for Advance {
     }
 }
 
-/// Revision assigned to each room: all changes that one `Advance` makes to a room share one revision.
+/// Revision assigned to each room: all changes that one `Advance` makes to its queues share one revision.
 #[derive(Default)]
 struct Revisions(BTreeMap<RoomUid, Revision>);
 
@@ -119,7 +120,11 @@ fn handle(
             Ok(())
         }
         Due::Former(names) => former::expire_removed_document_records(state, deadline, names, budget),
-        Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _)
+        Due::Queue(_, room, _)
+        | Due::Session(room, _)
+        | Due::Trim(room)
+        | Due::Entries(room)
+        | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
             // The room is being deleted, so the timer is dropped without doing its work. The job that purges the room
@@ -141,6 +146,7 @@ fn handle(
             session::expire(state, deadline, room, id, budget)
         }
         Due::Trim(room) => trim(state, deadline, room, budget),
+        Due::Entries(room) => remove_expired(state, deadline, room, budget),
         Due::Dropped(room, document) => delete_clocks_and_versions_step(state, deadline, room, document, budget),
     }
 }

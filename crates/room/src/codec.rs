@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use conclave_types::{
-    DocumentNumber, DocumentPath, ParticipantName, QueueName, Revision, Sequence, SessionId, Timestamp,
+    DocumentNumber, DocumentPath, EntryKey, ParticipantName, QueueName, Revision, Sequence, SessionId, Timestamp,
 };
 
 use crate::TableError;
@@ -233,6 +233,10 @@ impl Reader {
 
     pub fn participant(&mut self) -> Result<ParticipantName, TableError> {
         self.name("participant name")
+    }
+
+    pub fn entry_key(&mut self) -> Result<EntryKey, TableError> {
+        self.name("key of a state entry")
     }
 
     pub fn queue_name(&mut self) -> Result<QueueName, TableError> {

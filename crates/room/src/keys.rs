@@ -35,6 +35,9 @@
 //!                                              3d  consumer            queue:u32 esc(consumer)
 //!                                              3e  pack of items       queue:u32 item:u64 (its first)
 //!                                              3f  bodies of a pack    queue:u32 item:u64
+//! 50  state header
+//! 51  state entry         key                  53  change of an entry  revision:u64
+//! 52  entry expiry        time:u64 key         54  large changed entry revision:u64
 //!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
@@ -53,6 +56,7 @@
 
 mod documents;
 mod due;
+mod entries;
 mod local;
 mod messages;
 mod queues;
@@ -80,7 +84,7 @@ const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
 
 /// Record type of a key within a room. The numbers are stored, so a retired number stays listed and is never reused.
-/// Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 50–52 key-value, 60 participants.
+/// Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 60 participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Tag {
@@ -113,6 +117,11 @@ pub(crate) enum Tag {
     Bodies = 0x3f,
     MessageLog = 0x40,
     Message = 0x41,
+    StateHeader = 0x50,
+    Entry = 0x51,
+    EntryExpiry = 0x52,
+    EntryChange = 0x53,
+    ChangedEntry = 0x54,
 }
 
 /// Builds the storage keys of one Raft group.

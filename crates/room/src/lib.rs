@@ -25,6 +25,8 @@ pub mod local;
 
 pub(crate) mod message;
 
+pub(crate) mod entry;
+
 pub(crate) mod session;
 
 pub(crate) mod request;
@@ -51,6 +53,11 @@ pub use apply::{Batch, Writes, apply, next_due, writes_change_timers};
 pub use command::{
     Command, Configure, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame, Stamp, StreamEvent,
 };
+pub use entry::Entry;
+pub use entry::changes::EntryChange;
+pub use entry::condition::EntryCondition;
+pub use entry::header::{StateHeader, StateLimits};
+pub use entry::write::EntryWrite;
 pub use local::LocalHeader;
 pub use operation::{Advance, Operation};
 pub use outcome::{

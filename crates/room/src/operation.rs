@@ -83,6 +83,10 @@ operations! {
     CreateVersion in document::version::create = Some(17),
     DeleteVersion in document::version::delete = Some(18),
     PostMessage in message::post = Some(10),
+    PutEntry in entry::put = Some(20),
+    AddToEntry in entry::add = Some(21),
+    DeleteEntry in entry::delete = Some(22),
+    UpdateStateLimits in entry::update_limits = Some(23),
     Advance in advance = None,
 }
 

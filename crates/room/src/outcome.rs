@@ -6,10 +6,12 @@
 
 use bytes::Bytes;
 use conclave_types::{
-    AttachmentNumber, DeliveryId, DocumentNumber, DocumentPath, ParticipantName, QueueName, Revision, RoomUid,
-    SessionId, Timestamp,
+    AttachmentNumber, DeliveryId, DocumentNumber, DocumentPath, EntryKey, ParticipantName, QueueName, Revision,
+    RoomUid, SessionId, Timestamp,
 };
 
+use crate::entry::Entry;
+use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,6 +99,22 @@ pub enum Outcome {
     Posted {
         revision: Revision,
     },
+    /// `previous` is the replaced entry, if the writer asked for it. It is not stored for retries.
+    EntryPut {
+        revision: Revision,
+        previous: Option<Box<Entry>>,
+    },
+    EntryAdded {
+        revision: Revision,
+        sum: i64,
+        previous: Option<Box<Entry>>,
+    },
+    /// `deleted` is false if the entry was absent. `revision` is then the room's revision.
+    EntryDeleted {
+        revision: Revision,
+        deleted: bool,
+        previous: Option<Box<Entry>>,
+    },
     /// `more` is true if work remains because the command reached its limit.
     Advanced {
         more: bool,
@@ -169,6 +187,31 @@ pub enum Refusal {
     VersionLimit,
     /// The update depends on Yjs clocks that the document does not have.
     NeedSync,
+    /// The state entry does not meet the write's condition. `revision` is the entry's, or 0 if it is absent.
+    EntryDiffers {
+        revision: Revision,
+    },
+    /// An entry under the condition's prefix changed at `revision`. 0 means that one has expired and is not removed yet.
+    PrefixChanged {
+        revision: Revision,
+    },
+    /// The condition names a revision below `kept_after`, so some of the changes to check are gone.
+    RevisionTooOld {
+        kept_after: Revision,
+    },
+    /// The condition names a revision above the room's `revision`.
+    RevisionAhead {
+        revision: Revision,
+    },
+    TooManyEntries {
+        limit: u64,
+    },
+    /// The room's state entries would exceed `limit` bytes.
+    StateTooLarge {
+        limit: u64,
+    },
+    NotAnInteger,
+    IntegerOverflow,
     Superseded,
     SessionExpired,
     /// Another participant or room owns this session.
@@ -239,6 +282,10 @@ pub enum ChangeKind {
     },
     MessagePosted {
         message: Bytes,
+    },
+    EntryChanged {
+        key: EntryKey,
+        change: EntryChange,
     },
     /// The queue's sizes after the log entry. Emitted once per queue and entry, at the revision of the queue's last
     /// change.

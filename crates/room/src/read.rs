@@ -3,6 +3,7 @@
 //! All reads for one response use the same `TableReads`, which is a consistent view of the state.
 
 mod documents;
+mod entries;
 mod items;
 mod messages;
 mod queues;
@@ -20,6 +21,7 @@ use crate::state::{ShardHeader, load};
 use crate::{TableError, TableReads};
 
 pub use documents::*;
+pub use entries::*;
 pub use items::*;
 pub use messages::*;
 pub use queues::*;

@@ -105,7 +105,7 @@ impl Record for RoomHeader {
 
 pub(crate) type Labels = BTreeMap<String, String>;
 
-fn label_bytes(labels: &Labels) -> usize {
+pub(crate) fn label_bytes(labels: &Labels) -> usize {
     labels.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 
@@ -123,13 +123,8 @@ impl Record for RoomLabels {
     fn write(&self, writer: &mut Writer) {
         writer.bytes(self.project.as_bytes());
         writer.bytes(self.name.as_bytes());
-        for labels in [&self.metadata, &self.annotations] {
-            writer.varint(labels.len() as u64);
-            for (key, value) in labels {
-                writer.bytes(key.as_bytes());
-                writer.bytes(value.as_bytes());
-            }
-        }
+        write_labels(writer, &self.metadata);
+        write_labels(writer, &self.annotations);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -142,7 +137,15 @@ impl Record for RoomLabels {
     }
 }
 
-fn read_labels(reader: &mut Reader) -> Result<Labels, TableError> {
+pub(crate) fn write_labels(writer: &mut Writer, labels: &Labels) {
+    writer.varint(labels.len() as u64);
+    for (key, value) in labels {
+        writer.bytes(key.as_bytes());
+        writer.bytes(value.as_bytes());
+    }
+}
+
+pub(crate) fn read_labels(reader: &mut Reader) -> Result<Labels, TableError> {
     let count = reader.varint()?;
     (0..count).map(|_| Ok((reader.text()?, reader.text()?))).collect()
 }

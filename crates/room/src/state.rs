@@ -170,6 +170,7 @@ impl<'a> State<'a> {
         });
         records.document_changes.clean(|room, changes| write(overlay, keys.document_changes(*room), changes));
         records.message_logs.clean(|room, log| write(overlay, keys.message_log(*room), log));
+        records.state_headers.clean(|room, header| write(overlay, keys.state_header(*room), header));
         records.acked.clean(|(room, queue, block), acked| write(overlay, keys.acked(*room, *queue, *block), acked));
         records.sessions.clean(|(room, session), record| write(overlay, keys.session(*room, *session), record));
     }

@@ -28,6 +28,9 @@ const ITEMS_PURGED: u8 = 16;
 const VERSION_CREATED: u8 = 17;
 const VERSION_DELETED: u8 = 18;
 const QUEUE_DELETED: u8 = 19;
+const ENTRY_PUT: u8 = 20;
+const ENTRY_ADDED: u8 = 21;
+const ENTRY_DELETED: u8 = 22;
 
 /// Encodes an outcome for storage. Fails for outcomes that are recomputed on each retry: leases, attachments and
 /// timers.
@@ -88,6 +91,15 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             write_kind_and_revision(writer, ITEMS_PURGED, *revision);
             writer.varint(*count);
             writer.varint(*left);
+        }
+        Outcome::EntryPut { revision, .. } => write_kind_and_revision(writer, ENTRY_PUT, *revision),
+        Outcome::EntryAdded { revision, sum, .. } => {
+            write_kind_and_revision(writer, ENTRY_ADDED, *revision);
+            writer.varint(sum.cast_unsigned());
+        }
+        Outcome::EntryDeleted { revision, deleted, .. } => {
+            write_kind_and_revision(writer, ENTRY_DELETED, *revision);
+            writer.u8((*deleted).into());
         }
         Outcome::Refused(refusal) => {
             writer.u8(REFUSED);
@@ -152,6 +164,13 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
         ITEMS_PURGED => {
             let revision = reader.revision()?;
             Outcome::ItemsPurged { purged: reader.varint()?, left: reader.varint()?, revision }
+        }
+        ENTRY_PUT => Outcome::EntryPut { revision: reader.revision()?, previous: None },
+        ENTRY_ADDED => {
+            Outcome::EntryAdded { revision: reader.revision()?, sum: reader.varint()?.cast_signed(), previous: None }
+        }
+        ENTRY_DELETED => {
+            Outcome::EntryDeleted { revision: reader.revision()?, deleted: reader.flag()?, previous: None }
         }
         REFUSED => Outcome::Refused(read_refusal(&mut reader)?),
         _ => return Err(reader.damaged("unknown kind")),
@@ -250,9 +269,23 @@ fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::VersionNotFound => 20,
         Refusal::VersionLimit => 21,
         Refusal::QueueNotEmpty => 22,
+        Refusal::EntryDiffers { .. } => 23,
+        Refusal::PrefixChanged { .. } => 24,
+        Refusal::RevisionTooOld { .. } => 25,
+        Refusal::RevisionAhead { .. } => 26,
+        Refusal::TooManyEntries { .. } => 27,
+        Refusal::StateTooLarge { .. } => 28,
+        Refusal::NotAnInteger => 29,
+        Refusal::IntegerOverflow => 30,
     });
-    if let Refusal::DeliveryUnknown { index } = refusal {
-        writer.varint(index.into());
+    match refusal {
+        Refusal::DeliveryUnknown { index } => writer.varint(index.into()),
+        Refusal::EntryDiffers { revision }
+        | Refusal::PrefixChanged { revision }
+        | Refusal::RevisionTooOld { kept_after: revision }
+        | Refusal::RevisionAhead { revision } => writer.revision(revision),
+        Refusal::TooManyEntries { limit } | Refusal::StateTooLarge { limit } => writer.varint(limit),
+        _ => {}
     }
 }
 
@@ -280,6 +313,14 @@ fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         20 => Refusal::VersionNotFound,
         21 => Refusal::VersionLimit,
         22 => Refusal::QueueNotEmpty,
+        23 => Refusal::EntryDiffers { revision: reader.revision()? },
+        24 => Refusal::PrefixChanged { revision: reader.revision()? },
+        25 => Refusal::RevisionTooOld { kept_after: reader.revision()? },
+        26 => Refusal::RevisionAhead { revision: reader.revision()? },
+        27 => Refusal::TooManyEntries { limit: reader.varint()? },
+        28 => Refusal::StateTooLarge { limit: reader.varint()? },
+        29 => Refusal::NotAnInteger,
+        30 => Refusal::IntegerOverflow,
         _ => return Err(reader.damaged("unknown refusal")),
     })
 }
@@ -331,6 +372,17 @@ mod tests {
             (any::<u32>(), any::<bool>(), revision()).prop_map(|(number, created, revision)| {
                 Outcome::DocumentReady { document: DocumentNumber(number), created, revision }
             }),
+            revision().prop_map(|revision| Outcome::EntryPut { revision, previous: None }),
+            (revision(), any::<i64>()).prop_map(|(revision, sum)| Outcome::EntryAdded {
+                revision,
+                sum,
+                previous: None
+            }),
+            (revision(), any::<bool>()).prop_map(|(revision, deleted)| Outcome::EntryDeleted {
+                revision,
+                deleted,
+                previous: None
+            }),
             refusal().prop_map(Outcome::Refused),
         ]
     }
@@ -338,6 +390,14 @@ mod tests {
     fn refusal() -> impl Strategy<Value = Refusal> {
         prop_oneof![
             any::<u32>().prop_map(|index| Refusal::DeliveryUnknown { index }),
+            any::<u64>().prop_flat_map(|number| prop::sample::select(vec![
+                Refusal::EntryDiffers { revision: Revision(number) },
+                Refusal::PrefixChanged { revision: Revision(number) },
+                Refusal::RevisionTooOld { kept_after: Revision(number) },
+                Refusal::RevisionAhead { revision: Revision(number) },
+                Refusal::TooManyEntries { limit: number },
+                Refusal::StateTooLarge { limit: number },
+            ])),
             prop::sample::select(vec![
                 Refusal::RoomNotFound,
                 Refusal::RoomExists,
@@ -360,6 +420,8 @@ mod tests {
                 Refusal::VersionNotFound,
                 Refusal::VersionLimit,
                 Refusal::QueueNotEmpty,
+                Refusal::NotAnInteger,
+                Refusal::IntegerOverflow,
             ]),
         ]
     }

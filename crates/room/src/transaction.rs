@@ -26,7 +26,7 @@ pub(crate) enum Target<'a> {
     /// A room that has no number yet.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// A queue or document of a room, by its name.
+    /// A queue, document or state entry of a room, by its name.
     Child(RoomUid, &'a [u8]),
 }
 

@@ -61,7 +61,7 @@ fn operation_bytes(operation: &Operation) -> usize {
                 + SMALL_FIELDS
         }
         Operation::PostMessage(PostMessage { message, .. }) => message.len() + SMALL_FIELDS,
-        _ => SMALL_FIELDS,
+        _ => operation.payload_bytes() + SMALL_FIELDS,
     }
 }
 

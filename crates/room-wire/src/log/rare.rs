@@ -4,11 +4,13 @@
 //! its peers and diverge. To detect unknown fields, the decoder checks that the known fields account for all bytes of
 //! the message.
 
+mod entries;
+
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
-    CancelItems, CreateDocument, CreateVersion, DeleteDocument, DeleteQueue, DeleteVersion, MoveItems, PurgeItems,
-    RecordStreamEvent, RenameDocument,
+    AddToEntry, CancelItems, CreateDocument, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteVersion,
+    MoveItems, PurgeItems, PutEntry, RecordStreamEvent, RenameDocument, UpdateStateLimits,
 };
 use conclave_room::{Operation, StreamEvent};
 use conclave_types::Revision;
@@ -62,6 +64,10 @@ rare_operations! {
     32 => DeleteVersion,
     33 => DeleteQueue,
     35 => RecordStreamEvent,
+    36 => PutEntry,
+    37 => AddToEntry,
+    38 => DeleteEntry,
+    39 => UpdateStateLimits,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

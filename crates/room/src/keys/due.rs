@@ -17,6 +17,8 @@ pub(crate) enum Due {
     Purge(RoomUid),
     /// A room's messages may exceed its retention limits.
     Trim(RoomUid),
+    /// State entries of a room may have expired.
+    Entries(RoomUid),
     /// The clocks of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
     /// A request id has expired. Holds the storage key of the request, without the prefix that all request keys share
@@ -71,6 +73,7 @@ const DUE_DELAYED: u8 = 8;
 const DUE_EXPIRY: u8 = 9;
 const DUE_DEDUPLICATION: u8 = 10;
 const DUE_FORMER: u8 = 11;
+const DUE_ENTRIES: u8 = 12;
 
 impl Keys {
     pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
@@ -79,6 +82,7 @@ impl Keys {
             Due::Session(room, _) => (DUE_SESSION, *room),
             Due::Purge(room) => (DUE_PURGE, *room),
             Due::Trim(room) => (DUE_TRIM, *room),
+            Due::Entries(room) => (DUE_ENTRIES, *room),
             Due::Dropped(room, _) => (DUE_DROPPED, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
@@ -91,7 +95,7 @@ impl Keys {
             Due::Queue(_, _, queue) => key.extend_from_slice(&queue.0.to_be_bytes()),
             Due::Session(_, session) => key.extend_from_slice(&session.0),
             Due::Dropped(_, document) => key.extend_from_slice(&document.0.to_be_bytes()),
-            Due::Purge(_) | Due::Trim(_) => {}
+            Due::Purge(_) | Due::Trim(_) | Due::Entries(_) => {}
             Due::Request(rest) | Due::Former(rest) => key.extend_from_slice(rest),
         }
         key
@@ -120,6 +124,7 @@ impl Keys {
             DUE_SESSION => Due::Session(room, SessionId(take(&mut rest).ok_or_else(broken)?)),
             DUE_PURGE => Due::Purge(room),
             DUE_TRIM => Due::Trim(room),
+            DUE_ENTRIES => Due::Entries(room),
             DUE_DROPPED => Due::Dropped(room, DocumentNumber(u32::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_REQUEST => Due::Request(std::mem::take(&mut rest).to_vec()),
             DUE_FORMER => Due::Former(std::mem::take(&mut rest).to_vec()),

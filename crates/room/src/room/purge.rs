@@ -13,6 +13,7 @@ use crate::advance::Budget;
 use crate::codec::Record;
 use crate::document::delete::DroppedDocument;
 use crate::document::{DocumentHeader, former};
+use crate::entry::StateHeader;
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, key_after};
 use crate::message::MessageLog;
 use crate::queue::{Backlog, QueueHeader};
@@ -127,6 +128,10 @@ fn timers_of_record(
     }
     if tag == Tag::MessageLog as u8 {
         return Ok(MessageLog::decode(value)?.due.map(|due| (due, Due::Trim(room))).into_iter().collect());
+    }
+    if tag == Tag::StateHeader as u8 {
+        let timer = StateHeader::decode(value)?.timer;
+        return Ok(timer.map(|timer| (timer.deadline, Due::Entries(room))).into_iter().collect());
     }
     if tag == Tag::DroppedDocument as u8 {
         let dropped = DroppedDocument::decode(value)?;

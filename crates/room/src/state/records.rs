@@ -9,6 +9,7 @@ use super::{State, load};
 use crate::codec::{Record, damaged};
 use crate::document::changes::DocumentChanges;
 use crate::document::{DocumentClock, DocumentHeader};
+use crate::entry::StateHeader;
 use crate::keys::{Keys, QueueNumber};
 use crate::message::MessageLog;
 use crate::queue::packed::{lowest_possible_pack_start, packs_from};
@@ -37,7 +38,7 @@ impl State<'_> {
         self.records.rooms.set(room, header);
     }
 
-    /// Allocates the room's next revision, for a command that makes a visible change. Call at most once per command.
+    /// Allocates the room's next revision, for a command that makes a visible change. Call it once for each change.
     pub fn next_revision(&mut self, room: RoomUid) -> Result<Revision, TableError> {
         let mut header = self.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
         header.revision = header.revision.next();
@@ -267,5 +268,16 @@ impl State<'_> {
 
     pub fn set_message_log(&mut self, room: RoomUid, log: MessageLog) {
         self.records.message_logs.set(room, Some(log));
+    }
+
+    /// Returns the totals and limits of the room's key-value state.
+    pub fn state_header(&mut self, room: RoomUid) -> Result<StateHeader, TableError> {
+        let State { keys, overlay, records, .. } = self;
+        let header = records.state_headers.get(&room, || load(overlay, &keys.state_header(room)))?;
+        Ok(header.copied().unwrap_or_default())
+    }
+
+    pub fn set_state_header(&mut self, room: RoomUid, header: StateHeader) {
+        self.records.state_headers.set(room, Some(header));
     }
 }

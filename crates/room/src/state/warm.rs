@@ -11,6 +11,7 @@ use super::ShardHeader;
 use crate::cache::{Cache, Undo};
 use crate::document::changes::DocumentChanges;
 use crate::document::{DocumentClock, DocumentHeader};
+use crate::entry::StateHeader;
 use crate::keys::QueueNumber;
 use crate::message::MessageLog;
 use crate::queue::{AckedBlock, InFlight, Pack, QueueHeader};
@@ -66,6 +67,7 @@ pub(super) struct Records {
     pub clocks: Cache<(RoomUid, DocumentNumber, YjsClient), DocumentClock>,
     pub document_changes: Cache<RoomUid, DocumentChanges>,
     pub message_logs: Cache<RoomUid, MessageLog>,
+    pub state_headers: Cache<RoomUid, StateHeader>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
     /// Changes are also written to the batch's write buffer (the overlay) immediately, because scans for leases do not
@@ -76,7 +78,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    fn all(&mut self) -> [&mut dyn Undo; 12] {
+    fn all(&mut self) -> [&mut dyn Undo; 13] {
         [
             &mut self.rooms,
             &mut self.queue_numbers,
@@ -86,6 +88,7 @@ impl Records {
             &mut self.clocks,
             &mut self.document_changes,
             &mut self.message_logs,
+            &mut self.state_headers,
             &mut self.sessions,
             &mut self.acked,
             &mut self.in_flight,

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_room::operation::{
-    AckDeliveries, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
-    DeleteDocument, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries,
-    PostMessage, PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom,
+    AckDeliveries, AddToEntry, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
+    DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems,
+    NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument, SendItems,
+    SendRun, UpdateRoom, UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, Command, Configure, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState,
-    Receiver, SessionFrame, SettingsPatch, StreamEvent,
+    Advance, Command, Configure, EntryCondition, EntryWrite, ItemOptions, MessageRetention, NotBefore, Operation,
+    Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch, StreamEvent,
 };
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -291,9 +292,53 @@ fn document_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
+fn entry_write() -> impl Strategy<Value = EntryWrite> {
+    let revision = || prop_oneof![Just(0), any::<u64>()].prop_map(Revision);
+    let condition = prop_oneof![
+        Just(EntryCondition::Absent),
+        Just(EntryCondition::Present),
+        revision().prop_map(EntryCondition::Revision),
+        ("[a-z/]{0,9}", revision())
+            .prop_map(|(prefix, since)| EntryCondition::Unchanged { prefix: prefix.parse().expect("a prefix"), since }),
+    ];
+    (uid(), "[a-zä/ ]{1,40}", participant(), option::of(condition), any::<bool>()).prop_map(
+        |(room, key, writer, condition, return_previous)| EntryWrite {
+            room,
+            key: key.parse().expect("a key"),
+            writer,
+            condition,
+            return_previous,
+        },
+    )
+}
+
+fn state_operation() -> impl Strategy<Value = Operation> {
+    prop_oneof![
+        (entry_write(), payload(), labels(), any::<Option<u64>>())
+            .prop_map(|(write, value, headers, ttl_ms)| PutEntry { write, value, headers, ttl_ms }.into()),
+        (entry_write(), any::<(i64, Option<u64>)>()).prop_map(|(write, (delta, ttl_ms))| AddToEntry {
+            write,
+            delta,
+            ttl_ms
+        }
+        .into()),
+        entry_write().prop_map(|write| DeleteEntry { write }.into()),
+        (uid(), any::<[Option<u64>; 4]>()).prop_map(
+            |(room, [max_entries, max_bytes, max_changes, max_change_bytes])| {
+                UpdateStateLimits { room, max_entries, max_bytes, max_changes, max_change_bytes }.into()
+            }
+        ),
+    ]
+}
+
 pub fn command() -> impl Strategy<Value = Command> {
-    let operation =
-        prop_oneof![room_operation(), queue_operation(), queue_maintenance_operation(), document_operation()];
+    let operation = prop_oneof![
+        room_operation(),
+        queue_operation(),
+        queue_maintenance_operation(),
+        document_operation(),
+        state_operation()
+    ];
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }
 

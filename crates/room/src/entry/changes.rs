@@ -1,0 +1,228 @@
+//! Keeps a record of the newest changes of a room's entries, for watchers, conditions on a prefix, and history.
+//!
+//! Records are keyed by revision. They are small, so that a search for one prefix reads little: an entry above
+//! [`MAX_INLINE_BYTES`] is stored under a second key and read only when it is needed. Writes delete the oldest records
+//! once the room's limits are exceeded. Invariant: every change after the header's `trimmed_to` is stored.
+
+use bytes::Bytes;
+use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};
+
+use super::{Entry, StateHeader};
+use crate::codec::{Reader, Record, Writer, damaged};
+use crate::keys::Keys;
+use crate::state::{State, load};
+use crate::{Change, ChangeKind, Effect, TableError, TableReads, Tables};
+
+/// Maximum encoded size of an entry that is stored inside its change record.
+const MAX_INLINE_BYTES: usize = 512;
+/// Maximum number of records that one command deletes.
+const TRIM_STEP: u64 = 1_024;
+/// A room keeps up to 1/128 more records than its limit, so that one scan deletes many records instead of one.
+const SLACK_DIVISOR: u64 = 128;
+
+/// A change of one entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EntryChange {
+    /// The entry was created or changed. Holds the entry after the write.
+    Written(Box<Entry>),
+    Deleted,
+    Expired,
+}
+
+/// Stored change. The revision is part of the storage key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ChangeRecord {
+    pub key: EntryKey,
+    pub time: Timestamp,
+    /// `None` for an expiry.
+    pub participant: Option<ParticipantName>,
+    kind: StoredKind,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum StoredKind {
+    /// Holds the encoded entry.
+    WrittenInline(Bytes),
+    /// The encoded entry has this size, and is stored under [`Keys::changed_entry`].
+    WrittenSeparately {
+        bytes: u64,
+    },
+    Deleted,
+    Expired,
+}
+
+impl ChangeRecord {
+    /// Returns the size that counts towards the room's limit on the bytes of changes.
+    pub fn size_bytes(&self) -> u64 {
+        let entry_bytes = match &self.kind {
+            StoredKind::WrittenInline(entry) => entry.len() as u64,
+            StoredKind::WrittenSeparately { bytes } => *bytes,
+            StoredKind::Deleted | StoredKind::Expired => 0,
+        };
+        self.key.as_bytes().len() as u64 + entry_bytes
+    }
+
+    /// Returns the change with its entry. `revision` is the revision of this record.
+    pub fn load_change(
+        &self,
+        reads: &(impl TableReads + ?Sized),
+        keys: &Keys,
+        room: RoomUid,
+        revision: Revision,
+    ) -> Result<EntryChange, TableError> {
+        let entry = match &self.kind {
+            StoredKind::WrittenInline(entry) => Entry::decode(entry.clone())?,
+            StoredKind::WrittenSeparately { .. } => load(reads, &keys.changed_entry(room, revision))?
+                .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?,
+            StoredKind::Deleted => return Ok(EntryChange::Deleted),
+            StoredKind::Expired => return Ok(EntryChange::Expired),
+        };
+        Ok(EntryChange::Written(Box::new(entry)))
+    }
+}
+
+/// Stores a change and emits it to watchers.
+pub(super) fn record(
+    state: &mut State<'_>,
+    header: &mut StateHeader,
+    room: RoomUid,
+    revision: Revision,
+    key: &EntryKey,
+    change: EntryChange,
+) -> Result<(), TableError> {
+    let kind = match &change {
+        EntryChange::Written(entry) => match entry.encode() {
+            entry if entry.len() <= MAX_INLINE_BYTES => StoredKind::WrittenInline(entry),
+            entry => {
+                let bytes = entry.len() as u64;
+                state.overlay.put(state.keys.changed_entry(room, revision), entry);
+                StoredKind::WrittenSeparately { bytes }
+            }
+        },
+        EntryChange::Deleted => StoredKind::Deleted,
+        EntryChange::Expired => StoredKind::Expired,
+    };
+    let participant = state.actor().participant.clone().filter(|_| kind != StoredKind::Expired);
+    let record = ChangeRecord { key: key.clone(), time: state.clock(), participant, kind };
+    state.overlay.put(state.keys.entry_change(room, revision), record.encode());
+    header.changes += 1;
+    header.change_bytes += record.size_bytes();
+    trim(state, header, room)?;
+
+    let ChangeRecord { key, time, participant, .. } = record;
+    let kind = ChangeKind::EntryChanged { key, change };
+    // The change names no session, so the writer's own watches get it too, in order with the changes of others.
+    state.emit(Effect::Changed(Change { room, revision, time, participant, session: None, kind }));
+    Ok(())
+}
+
+/// Deletes the oldest records if the room keeps more than its limits allow.
+pub(super) fn trim(state: &mut State<'_>, header: &mut StateHeader, room: RoomUid) -> Result<(), TableError> {
+    let (max_changes, max_bytes) = (header.limits.max_changes, header.limits.max_change_bytes);
+    if header.changes <= max_changes.saturating_add(max_changes / SLACK_DIVISOR)
+        && header.change_bytes <= max_bytes.saturating_add(max_bytes / SLACK_DIVISOR)
+    {
+        return Ok(());
+    }
+    let mut to_delete = Vec::new();
+    for stored in after(&state.overlay, &state.keys, room, header.trimmed_to).take(TRIM_STEP as usize) {
+        let (revision, record) = stored?;
+        let left = header.changes.checked_sub(1).zip(header.change_bytes.checked_sub(record.size_bytes()));
+        (header.changes, header.change_bytes) =
+            left.ok_or_else(|| damaged(StateHeader::NAME, "it counts fewer changes than are stored"))?;
+        header.trimmed_to = revision;
+        to_delete.push(state.keys.entry_change(room, revision));
+        if let StoredKind::WrittenSeparately { .. } = record.kind {
+            to_delete.push(state.keys.changed_entry(room, revision));
+        }
+        if header.changes <= max_changes && header.change_bytes <= max_bytes {
+            break;
+        }
+    }
+    to_delete.into_iter().for_each(|key| state.overlay.delete(key));
+    Ok(())
+}
+
+/// Iterates over the stored changes after a revision, oldest first.
+pub(crate) fn after<'a>(
+    reads: &'a (impl TableReads + ?Sized),
+    keys: &Keys,
+    room: RoomUid,
+    revision: Revision,
+) -> impl Iterator<Item = Result<(Revision, ChangeRecord), TableError>> + 'a {
+    let range = keys.entry_changes_after(room, revision);
+    reads.scan(&range.start, &range.end).map(|pair| {
+        let (key, value) = pair?;
+        Ok((Keys::parse_revision(&key)?, ChangeRecord::decode(value)?))
+    })
+}
+
+const WRITTEN_INLINE: u8 = 1;
+const WRITTEN_SEPARATELY: u8 = 2;
+const DELETED: u8 = 3;
+const EXPIRED: u8 = 4;
+
+impl Record for ChangeRecord {
+    const NAME: &'static str = "change of a state entry";
+
+    fn write(&self, writer: &mut Writer) {
+        writer.bytes(self.key.as_bytes());
+        writer.time(self.time);
+        writer.optional_participant(self.participant.as_ref());
+        match &self.kind {
+            StoredKind::WrittenInline(entry) => {
+                writer.u8(WRITTEN_INLINE);
+                writer.rest(entry);
+            }
+            StoredKind::WrittenSeparately { bytes } => {
+                writer.u8(WRITTEN_SEPARATELY);
+                writer.varint(*bytes);
+            }
+            StoredKind::Deleted => writer.u8(DELETED),
+            StoredKind::Expired => writer.u8(EXPIRED),
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, TableError> {
+        Ok(ChangeRecord {
+            key: reader.entry_key()?,
+            time: reader.time()?,
+            participant: reader.optional_participant()?,
+            kind: match reader.u8()? {
+                WRITTEN_INLINE => StoredKind::WrittenInline(reader.rest()),
+                WRITTEN_SEPARATELY => StoredKind::WrittenSeparately { bytes: reader.varint()? },
+                DELETED => StoredKind::Deleted,
+                EXPIRED => StoredKind::Expired,
+                _ => return Err(reader.damaged("unknown kind")),
+            },
+        })
+    }
+
+    fn expected_bytes(&self) -> usize {
+        const OTHER_FIELDS_BYTES: usize = 48;
+        let entry_bytes = if let StoredKind::WrittenInline(entry) = &self.kind { entry.len() } else { 0 };
+        OTHER_FIELDS_BYTES + self.key.as_bytes().len() + entry_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_change_has_stable_bytes() {
+        let kinds: [(_, &[u8]); 4] = [
+            (StoredKind::WrittenInline(Bytes::from_static(b"xy")), b"\x01xy"),
+            (StoredKind::WrittenSeparately { bytes: 600 }, b"\x02\xd8\x04"),
+            (StoredKind::Deleted, b"\x03"),
+            (StoredKind::Expired, b"\x04"),
+        ];
+        for (kind, end) in kinds {
+            let (key, participant) = ("k".parse().expect("a key"), "ada".parse().ok());
+            let record = ChangeRecord { key, time: Timestamp(9), participant, kind };
+            let bytes = Bytes::from([b"\x01\x01k\x09\x03ada", end].concat());
+            assert_eq!(record.encode(), bytes);
+            assert_eq!(ChangeRecord::decode(bytes), Ok(record));
+        }
+    }
+}

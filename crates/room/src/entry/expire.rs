@@ -1,0 +1,118 @@
+//! Removes expired entries, in bounded steps.
+//!
+//! Each entry with a time to live has a key in its room's expiry index. The room has a single timer, which fires no
+//! later than the first time in that index. Readers and conditions do not wait for the timer: they compare an entry's
+//! expiry time with the applied clock.
+
+use bytes::Bytes;
+use conclave_types::{EntryKey, KeyPrefix, RoomUid, Timestamp};
+
+use super::changes::EntryChange;
+use super::header::ExpiryTimer;
+use super::write::remove;
+use super::{Entry, StateHeader};
+use crate::advance::Budget;
+use crate::codec::{Record, damaged};
+use crate::keys::{Due, Keys};
+use crate::state::{State, load};
+use crate::{TableError, TableReads};
+
+/// Maximum number of one room's entries that one `Advance` removes. The rest of its budget is left for other rooms.
+const STEP_ENTRIES: usize = 256;
+/// Maximum number of expired entries that are compared with a prefix.
+const MAX_COMPARED_ENTRIES: usize = 1_024;
+
+/// Adds an entry to the expiry index, and moves the room's timer forward if the entry expires before all others.
+pub(super) fn add_to_index(
+    state: &mut State<'_>,
+    header: &mut StateHeader,
+    room: RoomUid,
+    key: &EntryKey,
+    expire_time: Timestamp,
+) {
+    state.overlay.put(state.keys.entry_expiry(room, expire_time, key), Bytes::new());
+    if header.timer.is_none_or(|timer| expire_time < timer.earliest) {
+        set_timer(state, header, room, Some(ExpiryTimer { earliest: expire_time, deadline: expire_time }));
+    }
+}
+
+/// Removes the next expired entries of a room, and sets its timer again.
+pub(crate) fn remove_expired(
+    state: &mut State<'_>,
+    deadline: Timestamp,
+    room: RoomUid,
+    budget: &mut Budget,
+) -> Result<(), TableError> {
+    let timer = state.state_header(room)?.timer.filter(|timer| timer.deadline == deadline);
+    let timer = timer.ok_or_else(|| damaged("due index", "the entries of a room are due at another time"))?;
+    let clock = state.clock();
+    let mut next = None;
+    // Read one key more than a step removes, and no key after the first that has not expired.
+    let mut expiring = Vec::new();
+    for indexed in index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
+        let (expire_time, key) = indexed?;
+        expiring.push((expire_time, key));
+        if expire_time > clock {
+            break;
+        }
+    }
+    for (removed, (expire_time, key)) in expiring.into_iter().enumerate() {
+        if expire_time > clock || removed == STEP_ENTRIES || budget.left() == 0 {
+            // An unfinished step continues after all timers that are already due.
+            next = Some(ExpiryTimer { earliest: expire_time, deadline: expire_time.max(clock) });
+            break;
+        }
+        let entry: Entry = load(&state.overlay, &state.keys.entry(room, &key))?
+            .ok_or_else(|| damaged(Entry::NAME, "missing for a key of the expiry index"))?;
+        budget.spend_item(entry.value.len());
+        remove(state, room, &key, &entry, EntryChange::Expired)?;
+    }
+    budget.spend(1);
+    let mut header = state.state_header(room)?;
+    set_timer(state, &mut header, room, next);
+    state.set_state_header(room, header);
+    Ok(())
+}
+
+/// True if an entry under `prefix` has expired and is not removed yet. To bound the work, this is also true while more
+/// than [`MAX_COMPARED_ENTRIES`] entries of the room wait for their removal.
+pub(crate) fn may_have_expired_under(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    header: &StateHeader,
+    room: RoomUid,
+    prefix: &KeyPrefix,
+    clock: Timestamp,
+) -> Result<bool, TableError> {
+    let Some(timer) = header.timer.filter(|timer| timer.earliest <= clock) else { return Ok(false) };
+    for (compared, indexed) in index_from(reads, keys, room, timer.earliest).enumerate() {
+        let (expire_time, key) = indexed?;
+        if expire_time > clock {
+            break;
+        }
+        if compared == MAX_COMPARED_ENTRIES || prefix.matches(&key) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Iterates over the room's expiry index from the time `earliest` on.
+fn index_from<'a>(
+    reads: &'a (impl TableReads + ?Sized),
+    keys: &'a Keys,
+    room: RoomUid,
+    earliest: Timestamp,
+) -> impl Iterator<Item = Result<(Timestamp, EntryKey), TableError>> + 'a {
+    let range = keys.entry_expiries_from(room, earliest);
+    reads.scan(&range.start, &range.end).map(|pair| keys.parse_entry_expiry(&pair?.0))
+}
+
+fn set_timer(state: &mut State<'_>, header: &mut StateHeader, room: RoomUid, timer: Option<ExpiryTimer>) {
+    if let Some(old) = std::mem::replace(&mut header.timer, timer) {
+        state.unschedule(old.deadline, &Due::Entries(room));
+    }
+    if let Some(new) = timer {
+        state.schedule(new.deadline, &Due::Entries(room));
+    }
+}

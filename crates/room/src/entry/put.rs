@@ -1,0 +1,37 @@
+//! Creates an entry, or replaces its value, headers and time to live.
+
+use bytes::Bytes;
+
+use super::write::{Content, EntryWrite};
+use crate::Outcome;
+use crate::room::{Labels, label_bytes};
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+
+/// Sets the whole content of an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PutEntry {
+    pub write: EntryWrite,
+    pub value: Bytes,
+    pub headers: Labels,
+    /// Time to live; `None` for an entry that does not expire.
+    pub ttl_ms: Option<u64>,
+}
+
+impl Apply for PutEntry {
+    fn target(&self) -> Target<'_> {
+        self.write.target()
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.write.payload_bytes() + self.value.len() + label_bytes(&self.headers)
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let PutEntry { write, value, headers, ttl_ms } = self;
+        let previous = write.begin(state)?;
+        let expire_time = ttl_ms.map(|ttl_ms| state.clock().plus_ms(ttl_ms));
+        let revision = write.store(state, previous.as_ref(), Content { value, headers, expire_time })?;
+        Ok(Outcome::EntryPut { revision, previous: write.previous_if_asked(previous) })
+    }
+}

@@ -1,0 +1,85 @@
+//! Builds the storage keys of a room's key-value state.
+//!
+//! An entry's key ends the storage key and is not escaped, so the entries under a prefix form one range.
+
+use std::ops::Range;
+
+use conclave_types::{EntryKey, KeySelector, Revision, RoomUid, Timestamp};
+
+use super::{Keys, Tag, key_after, take};
+use crate::TableError;
+use crate::codec::damaged;
+
+impl Keys {
+    pub fn state_header(&self, room: RoomUid) -> Vec<u8> {
+        self.room(room, Tag::StateHeader, 0)
+    }
+
+    pub fn entry(&self, room: RoomUid, key: &EntryKey) -> Vec<u8> {
+        self.entry_with(room, key.as_bytes())
+    }
+
+    fn entry_with(&self, room: RoomUid, text: &[u8]) -> Vec<u8> {
+        let mut key = self.room(room, Tag::Entry, text.len() + 1);
+        key.extend_from_slice(text);
+        key
+    }
+
+    /// Returns the range of the selected entries whose keys are greater than `after`.
+    pub fn entries(&self, room: RoomUid, selector: &KeySelector, after: Option<&EntryKey>) -> Range<Vec<u8>> {
+        let (first, end) = match selector {
+            KeySelector::Key(key) => (self.entry(room, key), key_after(self.entry(room, key))),
+            KeySelector::Prefix(prefix) => {
+                let first = self.entry_with(room, prefix.as_bytes());
+                // UTF-8 never contains the byte 0xff, so all keys with this prefix sort before this end.
+                let end = [&first[..], &[0xff]].concat();
+                (first, end)
+            }
+        };
+        let resumed = after.map(|after| key_after(self.entry(room, after))).unwrap_or_default();
+        first.max(resumed).min(end.clone())..end
+    }
+
+    pub fn parse_entry(&self, key: &[u8]) -> Result<EntryKey, TableError> {
+        parse_entry_key(self.parse_room_data(key)?.1)
+    }
+
+    pub fn entry_expiry(&self, room: RoomUid, time: Timestamp, key: &EntryKey) -> Vec<u8> {
+        let mut indexed = self.room(room, Tag::EntryExpiry, 8 + key.as_bytes().len());
+        indexed.extend_from_slice(&time.0.to_be_bytes());
+        indexed.extend_from_slice(key.as_bytes());
+        indexed
+    }
+
+    /// Returns the range of the expiry index for the entries that expire at `time` or later.
+    pub fn entry_expiries_from(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
+        let mut range = self.all_of(room, Tag::EntryExpiry);
+        range.start.extend_from_slice(&time.0.to_be_bytes());
+        range
+    }
+
+    pub fn parse_entry_expiry(&self, key: &[u8]) -> Result<(Timestamp, EntryKey), TableError> {
+        let (_, mut rest) = self.parse_room_data(key)?;
+        let time = take(&mut rest).ok_or_else(|| damaged("expiry index of entries", "key"))?;
+        Ok((Timestamp(u64::from_be_bytes(time)), parse_entry_key(rest)?))
+    }
+
+    pub fn entry_change(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
+        self.key_with_revision(room, Tag::EntryChange, revision)
+    }
+
+    /// Returns the range of the changes with revisions above `after`.
+    pub fn entry_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+        key_after(self.entry_change(room, after))..self.all_of(room, Tag::EntryChange).end
+    }
+
+    /// Returns the key of a written entry that is too large for its change record.
+    pub fn changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
+        self.key_with_revision(room, Tag::ChangedEntry, revision)
+    }
+}
+
+fn parse_entry_key(bytes: &[u8]) -> Result<EntryKey, TableError> {
+    let key = std::str::from_utf8(bytes).ok().and_then(|text| text.parse().ok());
+    key.ok_or_else(|| damaged("state entry", "key"))
+}

@@ -1,0 +1,140 @@
+//! Reads a room's key-value state and its changes.
+//!
+//! An entry counts as absent once the applied clock has reached its expiry time, even if it is still stored.
+
+use conclave_types::{EntryKey, GroupId, KeyPrefix, KeySelector, ParticipantName, Revision, RoomUid, Timestamp};
+
+use super::{clock, revision};
+use crate::codec::Record;
+use crate::entry::{changes, expire};
+use crate::keys::Keys;
+use crate::state::load;
+use crate::{Entry, EntryChange, StateHeader, TableError, TableReads};
+
+/// Maximum number of records that one read skips, because they are expired or not wanted. This bounds its duration.
+const MAX_SKIPPED_RECORDS: usize = 1_024;
+
+/// The key-value state of one room. `reads` must be a snapshot.
+pub struct StateView<'a, R: TableReads + ?Sized> {
+    reads: &'a R,
+    keys: Keys,
+    room: RoomUid,
+    /// The room's revision in the snapshot.
+    pub revision: Revision,
+}
+
+/// Limits on the results of one read. A read returns its first result even if that exceeds them.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadLimits {
+    pub count: usize,
+    pub bytes: usize,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EntryPage {
+    pub entries: Vec<(EntryKey, Entry)>,
+    /// The key after which the next read continues; `None` if no entry follows.
+    pub continue_after: Option<EntryKey>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredEntryChange {
+    pub revision: Revision,
+    pub time: Timestamp,
+    /// `None` for an expiry.
+    pub participant: Option<ParticipantName>,
+    pub key: EntryKey,
+    pub change: EntryChange,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangePage {
+    pub changes: Vec<StoredEntryChange>,
+    /// The page has all wanted changes up to this revision. It is the view's revision if no change follows.
+    pub read_to: Revision,
+}
+
+impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
+    /// Returns `None` if the room does not exist or is being deleted.
+    pub fn open(reads: &'a R, group: GroupId, room: RoomUid) -> Result<Option<Self>, TableError> {
+        Ok(revision(reads, group, room)?.map(|revision| StateView { reads, keys: Keys::new(group), room, revision }))
+    }
+
+    pub fn header(&self) -> Result<StateHeader, TableError> {
+        Ok(load(self.reads, &self.keys.state_header(self.room))?.unwrap_or_default())
+    }
+
+    pub fn clock(&self) -> Result<Timestamp, TableError> {
+        clock(self.reads, self.keys.group())
+    }
+
+    pub fn entry(&self, key: &EntryKey) -> Result<Option<Entry>, TableError> {
+        match load::<Entry>(self.reads, &self.keys.entry(self.room, key))? {
+            Some(entry) if entry.expire_time.is_some() && entry.is_expired_at(self.clock()?) => Ok(None),
+            entry => Ok(entry),
+        }
+    }
+
+    /// Returns the selected entries whose keys are greater than `after`, in key order.
+    pub fn entries(
+        &self,
+        selector: &KeySelector,
+        after: Option<&EntryKey>,
+        limits: ReadLimits,
+    ) -> Result<EntryPage, TableError> {
+        let (range, clock) = (self.keys.entries(self.room, selector, after), self.clock()?);
+        let (mut entries, mut last, mut bytes) = (Vec::new(), None, 0);
+        for (scanned, pair) in self.reads.scan(&range.start, &range.end).enumerate() {
+            let (key, value) = pair?;
+            bytes += key.len() + value.len();
+            if limits.are_exceeded(scanned, entries.len(), bytes) {
+                return Ok(EntryPage { entries, continue_after: last });
+            }
+            let (key, entry) = (self.keys.parse_entry(&key)?, Entry::decode(value)?);
+            if !entry.is_expired_at(clock) {
+                entries.push((key.clone(), entry));
+            }
+            last = Some(key);
+        }
+        Ok(EntryPage { entries, continue_after: None })
+    }
+
+    /// Returns the changes after a revision whose keys `is_wanted` accepts, oldest first. The caller must check that
+    /// `after` is not below the header's `trimmed_to`.
+    pub fn changes(
+        &self,
+        after: Revision,
+        is_wanted: impl Fn(&EntryKey) -> bool,
+        limits: ReadLimits,
+    ) -> Result<ChangePage, TableError> {
+        let (mut page, mut bytes) = (ChangePage { changes: Vec::new(), read_to: after }, 0);
+        for (scanned, stored) in changes::after(self.reads, &self.keys, self.room, after).enumerate() {
+            let (revision, record) = stored?;
+            let is_wanted = is_wanted(&record.key);
+            bytes += if is_wanted { record.size_bytes() as usize } else { 0 };
+            if limits.are_exceeded(scanned, page.changes.len(), bytes) {
+                return Ok(page);
+            }
+            page.read_to = revision;
+            if is_wanted {
+                let change = record.load_change(self.reads, &self.keys, self.room, revision)?;
+                let (time, participant, key) = (record.time, record.participant, record.key);
+                page.changes.push(StoredEntryChange { revision, time, participant, key, change });
+            }
+        }
+        page.read_to = self.revision.max(after);
+        Ok(page)
+    }
+
+    /// True if an entry under `prefix` may have expired without a change record, because it is not removed yet.
+    pub fn may_have_expired_under(&self, prefix: &KeyPrefix) -> Result<bool, TableError> {
+        expire::may_have_expired_under(self.reads, &self.keys, &self.header()?, self.room, prefix, self.clock()?)
+    }
+}
+
+impl ReadLimits {
+    /// True if a read must stop before its next record. `bytes` includes that record; `scanned` and `found` do not.
+    fn are_exceeded(&self, scanned: usize, found: usize, bytes: usize) -> bool {
+        scanned > 0 && (found >= self.count || bytes > self.bytes || scanned - found >= MAX_SKIPPED_RECORDS)
+    }
+}
