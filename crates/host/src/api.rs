@@ -21,6 +21,7 @@ mod participants;
 mod queues;
 mod rooms;
 mod sessions;
+mod state;
 
 mod cancel_as_error;
 mod shed;

@@ -17,6 +17,7 @@ mod events;
 mod presence;
 mod queues;
 mod rooms;
+mod state;
 
 mod shard;
 

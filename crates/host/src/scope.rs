@@ -2,7 +2,7 @@
 
 use conclave_auth::Claims;
 use conclave_proto::methods::Scope;
-use conclave_types::{DocumentPath, QueueName, RoomName};
+use conclave_types::{DocumentPath, EntryKey, KeyPrefix, KeySelector, QueueName, RoomName};
 
 use crate::faults::Fault;
 
@@ -12,6 +12,7 @@ pub enum Resource<'a> {
     Room,
     Queue(&'a QueueName),
     Document(&'a DocumentPath),
+    Entry(&'a EntryKey),
 }
 
 /// Checks the scope that a method's options name.
@@ -29,9 +30,18 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::MessagingList, _) => check_may_list_participants(claims),
         (Scope::SyncRead, Resource::Document(path)) => check_may_open_document(claims, path),
         (Scope::SyncWrite, Resource::Document(path)) => check_may_edit_document(claims, path),
-        (Scope::QueuesSend | Scope::QueuesReceive | Scope::SyncRead | Scope::SyncWrite | Scope::Unspecified, _) => {
-            Err(Fault::internal("a method whose scope does not fit its resource"))
-        }
+        (Scope::StateRead, Resource::Entry(key)) => need_for_field(claims.may_read_entry(key), "state", "name"),
+        (Scope::StateWrite, Resource::Entry(key)) => check_may_write_entry(claims, key),
+        (
+            Scope::QueuesSend
+            | Scope::QueuesReceive
+            | Scope::SyncRead
+            | Scope::SyncWrite
+            | Scope::StateRead
+            | Scope::StateWrite
+            | Scope::Unspecified,
+            _,
+        ) => Err(Fault::internal("a method whose scope does not fit its resource")),
     }
 }
 
@@ -86,6 +96,33 @@ pub fn check_may_open_document(claims: &Claims, path: &DocumentPath) -> Result<(
 
 pub fn check_may_edit_document(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
     need(claims.may_edit(path), "sync, not read-only")
+}
+
+pub fn check_may_write_entry(claims: &Claims, key: &EntryKey) -> Result<(), Fault> {
+    need_for_field(claims.may_write_entry(key), "state, not read-only", "name")
+}
+
+pub fn check_may_read_prefix(claims: &Claims, prefix: &KeyPrefix, field: &str) -> Result<(), Fault> {
+    need_for_field(claims.may_read_prefix(prefix), "state", field)
+}
+
+pub fn check_may_read_selected(claims: &Claims, selector: &KeySelector) -> Result<(), Fault> {
+    match selector {
+        KeySelector::Key(key) => need_for_field(claims.may_read_entry(key), "state", "key"),
+        KeySelector::Prefix(prefix) => check_may_read_prefix(claims, prefix, "prefix"),
+    }
+}
+
+pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
+    need(claims.may_read_any_entry(), "state")
+}
+
+/// Like [`need`], for a scope that depends on the keys in a field of the request.
+fn need_for_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
+    need(allowed, scope).map_err(|mut fault| {
+        fault.message += &format!(" for every key that `{field}` selects");
+        fault.with("field", field)
+    })
 }
 
 fn need(allowed: bool, scope: &str) -> Result<(), Fault> {

@@ -13,6 +13,7 @@ use crate::scope;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
+use crate::state::reads::RoomOnLeader;
 
 /// A caller in a room whose shard this host leads.
 #[derive(Clone)]
@@ -53,6 +54,10 @@ impl Context {
     /// Returns an error if `named` is not this context's room.
     pub fn check_room(&self, named: &RoomName) -> Result<(), Fault> {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
+    }
+
+    pub fn on_leader(&self) -> RoomOnLeader<'_> {
+        RoomOnLeader { shard: &self.shard, leading: &self.leading, room: self.room, room_name: &self.room_name }
     }
 
     pub fn feed_context(&self, listener: Listener) -> FeedContext {

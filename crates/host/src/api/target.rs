@@ -1,7 +1,7 @@
 //! The kinds of resources that field 1 of a request can name.
 
-use conclave_proto::resource::{DocumentResource, ParticipantPath, QueuePath, RoomPath};
-use conclave_types::{DocumentPath, ParticipantName, QueueName, RoomName};
+use conclave_proto::resource::{DocumentResource, EntryPath, ParticipantPath, QueuePath, RoomPath};
+use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomName};
 
 use crate::faults::Fault;
 use crate::scope::Resource;
@@ -45,6 +45,17 @@ impl Target for DocumentPath {
 
     fn resource(&self) -> Resource<'_> {
         Resource::Document(self)
+    }
+}
+
+impl Target for EntryKey {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let EntryPath { room, key } = name.parse()?;
+        Ok((room, key))
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Entry(self)
     }
 }
 

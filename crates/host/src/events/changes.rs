@@ -16,6 +16,7 @@ use conclave_proto::v1;
 use conclave_proto::v1::document_change::Kind as Happened;
 use conclave_proto::v1::event::Kind;
 use conclave_room::{Change, ChangeKind};
+use conclave_room_wire::entries;
 use conclave_types::{DocumentPath, ParticipantName, Revision, RoomUid, Timestamp};
 
 use crate::events::hub::{Audience, Channel, EventSubject, Hub, PublishedEvent};
@@ -66,6 +67,7 @@ fn channel_for_change(kind: &ChangeKind) -> Channel {
         | ChangeKind::DocumentRenamed { document, .. }
         | ChangeKind::DocumentDeleted { document, .. } => Channel::Document(*document),
         ChangeKind::MessagePosted { .. } => Channel::Messages,
+        ChangeKind::EntryChanged { .. } => Channel::State,
         ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => Channel::Room,
     }
 }
@@ -93,6 +95,7 @@ pub fn about(kind: &ChangeKind) -> EventSubject {
         | ChangeKind::DocumentDeleted { path, .. } => EventSubject::Document(path.clone()),
         ChangeKind::DocumentRenamed { from, to, .. } => EventSubject::Renamed { from: from.clone(), to: to.clone() },
         ChangeKind::MessagePosted { .. } => EventSubject::Messages,
+        ChangeKind::EntryChanged { key, .. } => EventSubject::Entry(key.clone()),
         ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => EventSubject::Queues,
     }
 }
@@ -117,6 +120,7 @@ fn encoded(change: &Change) -> Vec<EncodedEvent> {
         ChangeKind::DocumentCreated { .. }
         | ChangeKind::DocumentRenamed { .. }
         | ChangeKind::DocumentDeleted { .. }
+        | ChangeKind::EntryChanged { .. }
         | ChangeKind::QueueChanged { .. }
         | ChangeKind::QueueDeleted { .. } => {
             small(*revision, Some(*time), participant.as_ref(), kind).into_iter().collect()
@@ -124,7 +128,7 @@ fn encoded(change: &Change) -> Vec<EncodedEvent> {
     }
 }
 
-/// Encodes the event of a change that has no payload. Returns `None` for messages and document updates.
+/// Encodes the event of a change. Returns `None` for messages and document updates, which have their own encoders.
 pub fn small(
     revision: Revision,
     time: Option<Timestamp>,
@@ -144,6 +148,7 @@ pub fn small(
         ChangeKind::QueueDeleted { queue } => {
             Kind::QueueChange(v1::QueueChange { queue: queue.to_string(), deleted: true, ..Default::default() })
         }
+        ChangeKind::EntryChanged { key, change } => entries::change(key, change.clone()),
         ChangeKind::MessagePosted { .. } | ChangeKind::DocumentUpdated { .. } => return None,
     };
     Some(EncodedEvent::of(&v1::Event {

@@ -25,22 +25,25 @@ mod messages;
 mod participants;
 pub mod place;
 mod room;
+mod state;
 pub mod stream;
 mod turns;
 
 use std::sync::Arc;
 
 use conclave_proto::v1;
-use conclave_types::{Clocks, DocumentPath, Revision};
+use conclave_types::{Clocks, DocumentPath, KeySelector, Revision};
 use tokio::sync::Notify;
 
 use crate::faults::Fault;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
+use crate::state::reads::commit_time_if_entries_expired;
 
 pub use element::{Element, ElementBody};
 pub use place::FeedContext;
 pub use room::Topics;
+pub use state::publish_progress;
 pub use turns::DocumentPermits;
 
 /// The kind of events that a feed delivers.
@@ -61,6 +64,11 @@ pub enum Subject {
     },
     /// Deliveries of a queue, for one of its consumers.
     Deliveries(Consume),
+    /// Entries of the key-value state.
+    Entries {
+        selector: KeySelector,
+        wants_progress: bool,
+    },
 }
 
 /// An open feed of events for one subscriber.
@@ -77,6 +85,7 @@ enum Kind {
     Participants(participants::ParticipantsFeed),
     Document(Box<document::DocumentFeed>),
     Deliveries(Deliveries),
+    State(Box<state::StateFeed>),
 }
 
 /// Opens a feed of the events after revision `after`. `wake` is notified whenever [`Feed::next`] may have a new
@@ -119,6 +128,12 @@ pub async fn open_with_permits(
             at.check_cursor(after).await?;
             Kind::Document(Box::new(document::DocumentFeed::open(at, path, vector, create, after, wake, turns).await?))
         }
+        Subject::Entries { selector, wants_progress } => {
+            scope::check_may_read_selected(&at.claims, &selector)?;
+            at.check_cursor(after).await?;
+            commit_time_if_entries_expired(at.on_leader()).await?;
+            Kind::State(Box::new(state::StateFeed::open(at, selector, wants_progress, after, wake)))
+        }
         Subject::Deliveries(asked) => {
             scope::check_may_receive_from_queue(&at.claims, &asked.queue)?;
             at.check_cursor(Revision(0)).await?;
@@ -140,6 +155,7 @@ impl Feed {
             Kind::Ephemeral(feed) => feed.next(),
             Kind::Participants(feed) => feed.next(),
             Kind::Document(feed) => feed.next(),
+            Kind::State(feed) => feed.next(),
             // Return early, so that a feed of queue deliveries is never marked as live. Replies wait for the events of
             // live feeds, but need not wait for deliveries, which are not part of the room's history.
             Kind::Deliveries(feed) => return feed.next(),
@@ -162,6 +178,7 @@ impl Feed {
             Kind::Ephemeral(feed) => feed.is_pending(),
             Kind::Participants(feed) => feed.is_pending(),
             Kind::Document(feed) => feed.is_pending(),
+            Kind::State(feed) => feed.is_pending(),
             Kind::Deliveries(feed) => feed.is_pending(),
         }
     }
@@ -171,9 +188,12 @@ impl Feed {
     pub fn is_behind(&self) -> bool {
         match &self.kind {
             Kind::Document(feed) => feed.is_behind(),
-            Kind::Room(_) | Kind::Messages(_) | Kind::Ephemeral(_) | Kind::Participants(_) | Kind::Deliveries(_) => {
-                false
-            }
+            Kind::Room(_)
+            | Kind::Messages(_)
+            | Kind::Ephemeral(_)
+            | Kind::Participants(_)
+            | Kind::Deliveries(_)
+            | Kind::State(_) => false,
         }
     }
 

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use conclave_proto::events::EncodedEvent;
-use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, SessionId};
+use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, SessionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -38,6 +38,8 @@ pub enum Channel {
     Ephemeral,
     Participants,
     Document(DocumentNumber),
+    /// Changes of all state entries of the room.
+    State,
 }
 
 /// Subject of an event, used to filter for listeners that watch only part of a room.
@@ -53,6 +55,9 @@ pub enum EventSubject {
     Queues,
     Participants,
     Ephemeral,
+    Entry(EntryKey),
+    /// A marker that follows all changes of state entries up to its revision.
+    Progress,
 }
 
 /// An encoded event with its routing metadata.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_raft::{Group, LeaderTerm};
-use conclave_room::{Advance, Command, Effect, Operation, Origin};
+use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::Timestamp;
 use tokio::sync::{Semaphore, watch};
@@ -30,6 +30,7 @@ use crate::shard::proposer::Proposer;
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::WriteThrottle;
+use crate::state::turns::Turns;
 
 /// Maximum number of deadlines that one `Advance` command handles, so that a burst does not block the shard.
 const ADVANCE_LIMIT: u32 = 512;
@@ -52,6 +53,7 @@ pub struct LeaderState {
     pub presence: Presence,
     pub awareness: Awareness,
     pub documents: Documents,
+    pub turns: Turns,
     /// Permits for server streams; see [`MAX_STREAMS`].
     pub server_streams: Arc<Semaphore>,
     /// Cancelled when leadership ends: by the shard, or by the proposer when the group refuses an entry.
@@ -91,6 +93,7 @@ impl LeaderState {
             presence: Presence::new(time.clone()),
             awareness: Awareness::new(time),
             documents: Documents::default(),
+            turns: Turns::default(),
             server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             ended: CancellationToken::new(),
         });
@@ -119,7 +122,12 @@ impl LeaderState {
                 Effect::ConsumerFreed { room, queue, consumer } => self.waiters.wake_consumer(room, queue, consumer),
                 Effect::ConsumersFreed { room, queue } => self.waiters.wake_consumers_at_limit(room, &queue),
                 Effect::QueueDeleted { room, queue } => self.waiters.wake_queue(room, &queue),
-                Effect::Changed(change) => changed.push(change),
+                Effect::Changed(change) => {
+                    if let ChangeKind::EntryChanged { key, .. } = &change.kind {
+                        self.turns.entry_changed(change.room, key);
+                    }
+                    changed.push(change);
+                }
                 Effect::SessionAttached { session, attachment, .. } => self.streams.supersede(session, attachment),
                 Effect::RoomDeleted { room } => {
                     self.streams.end_room(room);

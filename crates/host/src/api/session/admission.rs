@@ -18,12 +18,13 @@ use super::replies::ReadFuture;
 use crate::api::context::{Context, Frame};
 use crate::api::handler::{self, Admitted, Handler, write};
 use crate::api::queues;
-use crate::api::target::Target;
+use crate::api::target::{Room, Target};
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::queues::admission;
 use crate::queues::consume::MAX_WINDOW;
 use crate::queues::consume::{ClientStream, default_consumer_name};
+use crate::state::requests::selector;
 use crate::{documents, secrets};
 
 /// Method name that tracing spans use for a session frame that sends queue items.
@@ -105,6 +106,13 @@ impl Session {
             SubscribedResource::Messages(_) => Subject::Messages,
             SubscribedResource::Ephemeral(_) => Subject::Ephemeral,
             SubscribedResource::Participants(_) => Subject::Participants,
+            SubscribedResource::State(_) => {
+                handler::authorize(&self.ctx, &v1::WatchEntriesRequest::METHOD, &Room)?;
+                Subject::Entries {
+                    selector: selector(&request.prefix, &request.key)?,
+                    wants_progress: request.progress,
+                }
+            }
             SubscribedResource::Document(_, path) => Subject::Document {
                 path,
                 vector: documents::vector(&request.state_vector)?,

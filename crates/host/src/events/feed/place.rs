@@ -11,6 +11,7 @@ use crate::events::hub::{Channel, Listener, ListenerHandle};
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
+use crate::state::reads::RoomOnLeader;
 
 /// Context of a feed: its shard, room and listener.
 #[derive(Clone)]
@@ -44,6 +45,10 @@ impl FeedContext {
             Some(_) => Ok(()),
             None => Err(refused(conclave_room::Refusal::QueueNotFound)),
         }
+    }
+
+    pub(super) fn on_leader(&self) -> RoomOnLeader<'_> {
+        RoomOnLeader { shard: &self.shard, leading: &self.leading, room: self.room, room_name: &self.room_name }
     }
 
     pub(super) fn join(&self, channel: Channel, wake: &Arc<Notify>) -> ListenerHandle {

@@ -9,10 +9,12 @@
 //! per update if the updates of very many documents are interleaved.
 
 mod documents;
+mod entries;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use conclave_proto::events::EncodedEvent;
 use conclave_proto::v1;
 use conclave_room::ChangeKind;
 use conclave_room::read::{self, QueueView, StoredDocumentChange, StoredMessage};
@@ -28,9 +30,10 @@ use crate::events::feed::messages;
 use crate::events::feed::place::FeedContext;
 use crate::faults::Fault;
 use crate::shard::broken;
-use crate::shard::tables::EngineTables;
+use crate::shard::tables::{EngineTables, SnapshotTables};
 
 use documents::Documents;
+use entries::EntryChanges;
 
 pub struct History {
     /// The room's revision when reading began. Later events are not read.
@@ -44,6 +47,7 @@ pub struct History {
     changes: VecDeque<StoredDocumentChange>,
     queues: VecDeque<(Revision, QueueView)>,
     documents: Documents,
+    entries: Option<EntryChanges>,
 }
 
 struct Messages {
@@ -60,6 +64,7 @@ enum NextSource {
     Document(DocumentNumber),
     Message,
     Queue,
+    Entry,
 }
 
 /// One consistent state of a room.
@@ -97,6 +102,7 @@ impl History {
             changes: VecDeque::new(),
             queues: VecDeque::new(),
             documents: Documents::default(),
+            entries: topics.state.then(|| EntryChanges::after(after)),
         };
         if topics.documents {
             let limit = MAX_DOCUMENT_CHANGES as usize;
@@ -129,6 +135,11 @@ impl History {
         }
         loop {
             self.read_messages(&view, backlog)?;
+            if let Some(entries) = &mut self.entries
+                && let Some(lost_to) = entries.refill(at, &SnapshotTables(view.view.clone()), self.upto)?
+            {
+                self.report_gap(lost_to, backlog);
+            }
             let turn = self.turn().filter(|(revision, _)| *revision <= self.upto);
             let merged_to = turn.map_or(self.upto, |(next, _)| Revision(next.0.saturating_sub(1)));
             self.read_to = self.read_to.max(merged_to);
@@ -173,7 +184,9 @@ impl History {
         let message = self.messages.as_ref().and_then(|messages| messages.waiting.front());
         let message = message.map(|message| (message.revision, NextSource::Message));
         let queue = self.queues.front().map(|(revision, _)| (*revision, NextSource::Queue));
-        [change, document, message, queue].into_iter().flatten().min()
+        let entry = self.entries.as_ref().and_then(|entries| entries.waiting.front());
+        let entry = entry.map(|change| (change.revision, NextSource::Entry));
+        [change, document, message, queue, entry].into_iter().flatten().min()
     }
 
     fn take(
@@ -199,6 +212,11 @@ impl History {
                 let message = self.messages.as_mut().and_then(|messages| messages.waiting.pop_front());
                 if let Some(message) = message.filter(|message| !view.at.is_subscribers_session(message.session)) {
                     backlog.push_event(message.revision, messages::encoded(&message));
+                }
+            }
+            NextSource::Entry => {
+                if let Some(change) = self.entries.as_mut().and_then(|entries| entries.waiting.pop_front()) {
+                    backlog.push_event(revision, EncodedEvent::of(&conclave_room_wire::entries::event(change)));
                 }
             }
             NextSource::Queue => {

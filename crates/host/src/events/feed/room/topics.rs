@@ -14,6 +14,8 @@ pub struct Topics {
     pub messages: bool,
     pub queues: bool,
     pub participants: bool,
+    /// True to include changes of the state entries whose keys the claims allow.
+    pub state: bool,
 }
 
 impl Topics {
@@ -26,6 +28,7 @@ impl Topics {
                 messages: claims.may_read_messages(),
                 queues: claims.may_list_queues(),
                 participants: claims.may_list_participants(),
+                state: claims.may_read_any_entry(),
             });
         }
         let mut topics = Topics::default();
@@ -46,6 +49,10 @@ impl Topics {
                 Topic::Participants => {
                     scope::check_may_list_participants(claims)?;
                     topics.participants = true;
+                }
+                Topic::State => {
+                    scope::check_may_read_any_entry(claims)?;
+                    topics.state = true;
                 }
                 Topic::Unspecified => return Err(Fault::field_invalid("topics", "holds a value that is not a Topic")),
             }
@@ -69,7 +76,8 @@ impl Topics {
             EventSubject::Renamed { from, to } => self.documents && (claims.may_open(from) || claims.may_open(to)),
             EventSubject::Messages => self.messages,
             EventSubject::Queues => self.queues,
-            EventSubject::Participants | EventSubject::Ephemeral => false,
+            EventSubject::Entry(key) => self.state && claims.may_read_entry(key),
+            EventSubject::Participants | EventSubject::Ephemeral | EventSubject::Progress => false,
         }
     }
 }

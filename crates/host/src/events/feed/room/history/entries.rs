@@ -1,0 +1,49 @@
+//! Reads the stored changes of state entries for a watcher of the whole room.
+
+use std::collections::VecDeque;
+
+use conclave_room::read::{ReadLimits, StoredEntryChange};
+use conclave_types::Revision;
+
+use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
+use crate::events::feed::place::FeedContext;
+use crate::faults::Fault;
+use crate::shard::broken;
+use crate::shard::tables::SnapshotTables;
+use crate::state::reads;
+
+/// The next changes that the watcher may see.
+pub struct EntryChanges {
+    pub waiting: VecDeque<StoredEntryChange>,
+    /// Changes up to this revision were read.
+    read_to: Revision,
+}
+
+impl EntryChanges {
+    pub fn after(revision: Revision) -> Self {
+        EntryChanges { waiting: VecDeque::new(), read_to: revision }
+    }
+
+    /// Reads more changes if none is waiting and some up to `upto` are unread. If unread changes are no longer kept,
+    /// returns the revision of the last of them.
+    pub fn refill(
+        &mut self,
+        at: &FeedContext,
+        tables: &SnapshotTables,
+        upto: Revision,
+    ) -> Result<Option<Revision>, Fault> {
+        if !self.waiting.is_empty() || self.read_to >= upto {
+            return Ok(None);
+        }
+        let view = reads::view(at.on_leader(), tables)?;
+        let trimmed_to = view.header().map_err(broken)?.trimmed_to;
+        let lost_to = (self.read_to < trimmed_to).then_some(trimmed_to);
+        self.read_to = self.read_to.max(trimmed_to);
+        while self.waiting.is_empty() && self.read_to < upto {
+            let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
+            let page = view.changes(self.read_to, |key| at.claims.may_read_entry(key), limits).map_err(broken)?;
+            (self.waiting, self.read_to) = (page.changes.into(), page.read_to);
+        }
+        Ok(lost_to)
+    }
+}

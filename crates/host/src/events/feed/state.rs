@@ -1,0 +1,203 @@
+//! Feed of the changes to a key or a prefix of a room's key-value state.
+//!
+//! ```text
+//! no cursor ──────────────► snapshot ──► stored changes ──► live changes
+//! cursor ──────────────────────▲──────────► │   ▲                │ the watcher fell behind
+//!                              └─── `Gap` ◄─┘   └────────────────┘
+//!                                   if the changes after the cursor are no longer kept
+//! ```
+//!
+//! The cursor moves to a snapshot's revision only with its last part. A watcher that resumes in the middle of a
+//! snapshot therefore gets a new one.
+
+mod snapshot;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use conclave_proto::events::{EncodedEvent, EventBatch};
+use conclave_proto::v1;
+use conclave_room::read::ReadLimits;
+use conclave_room_wire::entries;
+use conclave_types::{KeySelector, Revision};
+use tokio::sync::Notify;
+
+use super::element::{ELEMENT_BYTES, ELEMENT_EVENTS, Element};
+use super::place::FeedContext;
+use crate::events::hub::{Audience, Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
+use crate::faults::Fault;
+use crate::shard::broken;
+use crate::state::reads;
+
+use snapshot::Snapshot;
+
+/// Number of revisions by which the watcher's cursor may lag while only other keys change. Beyond it the watcher gets
+/// an empty batch with a new cursor, so that it can still resume without a snapshot after a failover.
+const MAX_CURSOR_LAG: u64 = 1_024;
+
+pub struct StateFeed {
+    at: FeedContext,
+    selector: KeySelector,
+    listening: ListenerHandle,
+    phase: Phase,
+    /// All selected changes up to this revision have been returned.
+    cursor: Revision,
+    /// The cursor in the last element that was returned.
+    reported_cursor: Revision,
+    has_sent_live: bool,
+    wants_progress: bool,
+    /// True if a client asked for progress since the last `Progress` event, or may have.
+    owes_progress: bool,
+}
+
+enum Phase {
+    NeedsSnapshot,
+    Snapshot(Snapshot),
+    StoredChanges,
+    LiveChanges,
+}
+
+impl StateFeed {
+    /// Opens the feed. Joins the channel before storage is read, so that no change is missed.
+    pub fn open(
+        at: FeedContext,
+        selector: KeySelector,
+        wants_progress: bool,
+        after: Revision,
+        wake: Arc<Notify>,
+    ) -> Self {
+        StateFeed {
+            listening: at.join(Channel::State, &wake),
+            at,
+            selector,
+            phase: if after == Revision(0) { Phase::NeedsSnapshot } else { Phase::StoredChanges },
+            cursor: after,
+            reported_cursor: after,
+            has_sent_live: false,
+            wants_progress,
+            owes_progress: false,
+        }
+    }
+
+    pub fn is_pending(&self) -> bool {
+        !matches!(self.phase, Phase::LiveChanges)
+            || !self.has_sent_live
+            || self.owes_progress
+            || self.listening.is_pending()
+    }
+
+    pub fn next(&mut self) -> Result<Option<Element>, Fault> {
+        loop {
+            let element = match &mut self.phase {
+                Phase::NeedsSnapshot => self.begin_snapshot()?,
+                Phase::Snapshot(snapshot) => match snapshot.next_part(&self.at, &self.selector)? {
+                    Some(part) => {
+                        if snapshot.is_complete() {
+                            (self.cursor, self.phase) = (snapshot.revision(), Phase::StoredChanges);
+                        }
+                        Some(Element::events(self.cursor, part))
+                    }
+                    None => self.begin_snapshot()?,
+                },
+                Phase::StoredChanges => self.next_stored_changes()?,
+                Phase::LiveChanges if !self.has_sent_live => {
+                    self.has_sent_live = true;
+                    Some(Element::live(self.cursor, Bytes::new()))
+                }
+                Phase::LiveChanges if self.owes_progress => {
+                    self.owes_progress = false;
+                    Some(Element::events(self.cursor, EventBatch::of(&[progress(self.cursor)])))
+                }
+                Phase::LiveChanges => match self.take_live_changes()? {
+                    Some(batch) => self.element_of(batch),
+                    None => return Ok(None),
+                },
+            };
+            if element.is_some() {
+                self.reported_cursor = self.cursor;
+                return Ok(element);
+            }
+        }
+    }
+
+    /// Starts a snapshot. Returns the `Gap` that precedes it if the watcher has a cursor.
+    fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
+        let snapshot = Snapshot::begin(&self.at)?;
+        let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
+        self.phase = Phase::Snapshot(snapshot);
+        Ok((self.cursor != Revision(0)).then_some(gap))
+    }
+
+    fn next_stored_changes(&mut self) -> Result<Option<Element>, Fault> {
+        let tables = self.at.shard.snapshot_tables();
+        let view = reads::view(self.at.on_leader(), &tables)?;
+        if self.cursor < view.header().map_err(broken)?.trimmed_to {
+            self.phase = Phase::NeedsSnapshot;
+            return Ok(None);
+        }
+        let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
+        let page = view.changes(self.cursor, |key| self.selector.matches(key), limits).map_err(broken)?;
+        self.cursor = page.read_to;
+        if page.read_to >= view.revision {
+            self.phase = Phase::LiveChanges;
+        }
+        let events: Vec<_> = page.changes.into_iter().map(entries::event).collect();
+        Ok(self.element_of(EventBatch::of(&events)))
+    }
+
+    /// Takes the selected changes from the hub. Returns `None` if nothing was published since the last call.
+    fn take_live_changes(&mut self) -> Result<Option<EventBatch>, Fault> {
+        let (sent, mut taken) = (self.cursor, Vec::new());
+        let is_wanted = |event: &PublishedEvent| {
+            self.cursor = self.cursor.max(event.revision);
+            match &event.about {
+                // Changes up to `sent` were read from storage already.
+                EventSubject::Entry(key) => event.revision > sent && self.selector.matches(key),
+                _ => {
+                    self.owes_progress = self.wants_progress;
+                    false
+                }
+            }
+        };
+        match self.listening.take(ELEMENT_BYTES, is_wanted, &mut taken) {
+            Taken::Nothing => return Ok(None),
+            Taken::Ended => return Err(self.at.room_not_found()),
+            // A request for progress may be among the missed events.
+            Taken::Behind { .. } => (self.phase, self.owes_progress) = (Phase::StoredChanges, self.wants_progress),
+            Taken::Some => {}
+        }
+        let mut batch = EventBatch::default();
+        taken.iter().for_each(|event| batch.push(&event.event));
+        Ok(Some(batch))
+    }
+
+    /// Returns an element with this batch, unless the batch is empty and the watcher's cursor is recent enough.
+    fn element_of(&self, batch: EventBatch) -> Option<Element> {
+        let is_cursor_old = self.cursor.0 - self.reported_cursor.0 >= MAX_CURSOR_LAG;
+        (is_cursor_old || !batch.is_empty()).then(|| Element::events(self.cursor, batch))
+    }
+}
+
+/// Makes the room's watchers that asked for it send a `Progress` event. Returns the room's revision, which the event
+/// will at least have.
+pub async fn publish_progress(at: &FeedContext) -> Result<Revision, Fault> {
+    at.shard.read_barrier().await?;
+    let revision = at.revision()?;
+    // A change is readable slightly before it is published. After a second barrier, all changes up to `revision` are
+    // in the hub, and so precede the marker.
+    at.shard.read_barrier().await?;
+    let marker = PublishedEvent {
+        revision,
+        origin: None,
+        audience: Audience::All,
+        about: EventSubject::Progress,
+        ends_channel: false,
+        event: EncodedEvent::of(&progress(revision)),
+    };
+    at.leading.hub.publish(at.room, Channel::State, [Arc::new(marker)]);
+    Ok(revision)
+}
+
+fn progress(revision: Revision) -> v1::Event {
+    v1::Event { revision: revision.0, kind: Some(v1::event::Kind::Progress(v1::Progress {})), ..Default::default() }
+}

@@ -1,0 +1,233 @@
+//! Answers reads of a room's key-value state.
+//!
+//! Expiry is decided by the applied clock, never by the leader's own: a renewal with an earlier time stamp may still
+//! be on its way through the log, and the next leader's clock may be behind. So if a read finds an entry whose time is
+//! over on the leader's clock, it first commits the time ([`commit_current_time`]) and then reads again. An entry that
+//! one reader found absent is therefore absent for all later readers and conditions.
+
+use conclave_proto::v1;
+use conclave_proto::v1::ErrorReason;
+use conclave_room::read::{EntryPage, ReadLimits, StateView};
+use conclave_room::{Advance, Command, Entry, Origin};
+use conclave_room_wire::entries;
+use conclave_types::{EntryKey, KeyPrefix, KeySelector, Revision, RoomName, RoomUid};
+
+use crate::faults::{self, Fault};
+use crate::fields;
+use crate::shard::leadership::LeaderState;
+use crate::shard::tables::SnapshotTables;
+use crate::shard::{Shard, broken};
+
+/// Bytes of entries or changes at which a page is full.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// A room whose shard this host leads.
+#[derive(Clone, Copy)]
+pub struct RoomOnLeader<'a> {
+    pub shard: &'a Shard,
+    pub leading: &'a LeaderState,
+    pub room: RoomUid,
+    pub room_name: &'a RoomName,
+}
+
+/// Opens the room's state in a snapshot. Fails if the room was deleted.
+pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<StateView<'a, SnapshotTables>, Fault> {
+    let view = StateView::open(tables, at.shard.group_id(), at.room).map_err(broken)?;
+    view.ok_or_else(|| faults::room_not_found(at.room_name))
+}
+
+/// Commits a log entry, which moves the applied clock to the leader's time.
+async fn commit_current_time(at: RoomOnLeader<'_>) -> Result<(), Fault> {
+    let command = Command { origin: Origin::Host, operation: Advance { limit: 1 }.into() };
+    // The client asked for a read, so it must not be told that the outcome of a write is unknown.
+    at.leading.proposer.propose_when_ready(command).await.map(drop).map_err(|_| at.shard.not_leader())
+}
+
+/// Makes sure that snapshots taken from now on lack all entries whose time is over.
+pub async fn commit_time_if_entries_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
+    let header = view(at, &at.shard.snapshot_tables())?.header().map_err(broken)?;
+    if header.may_have_expired_entries_at(at.leading.time.stamp()) { commit_current_time(at).await } else { Ok(()) }
+}
+
+fn is_time_over(at: RoomOnLeader<'_>, entry: &Entry) -> bool {
+    entry.expire_time.is_some() && entry.is_expired_at(at.leading.time.stamp())
+}
+
+pub async fn get_entry(
+    at: RoomOnLeader<'_>,
+    key: &EntryKey,
+    request: v1::GetEntryRequest,
+) -> Result<v1::GetEntryResponse, Fault> {
+    at.shard.wait_for_read_consistency(request.consistency).await?;
+    if request.for_update {
+        at.leading.turns.wait_for_turn(at.room, key).await;
+    }
+    let read = || {
+        let tables = at.shard.snapshot_tables();
+        let view = view(at, &tables)?;
+        Ok::<_, Fault>((view.entry(key).map_err(broken)?, view.revision.0))
+    };
+    let (mut entry, mut revision) = read()?;
+    if entry.as_ref().is_some_and(|entry| is_time_over(at, entry)) {
+        commit_current_time(at).await?;
+        (entry, revision) = read()?;
+    }
+    match entry {
+        Some(entry) => Ok(v1::GetEntryResponse { entry: Some(entries::entry(key, entry)), revision }),
+        None => {
+            let message = format!("the room has no entry with the key {key}");
+            Err(Fault::new(ErrorReason::EntryNotFound, message).with("revision", revision))
+        }
+    }
+}
+
+/// The position of a listing after one of its pages.
+struct ListToken {
+    /// The room's revision at which that page was read.
+    revision: Revision,
+    changed: bool,
+    after: EntryKey,
+}
+
+impl ListToken {
+    fn parse(token: &str) -> Option<ListToken> {
+        let (revision, rest) = token.split_once('.')?;
+        let (changed, after) = rest.split_once('.')?;
+        Some(ListToken {
+            revision: Revision(revision.parse().ok()?),
+            changed: changed.parse().ok()?,
+            after: after.parse().ok()?,
+        })
+    }
+
+    fn format(&self) -> String {
+        format!("{}.{}.{}", self.revision, self.changed, self.after)
+    }
+}
+
+fn invalid_page_token() -> Fault {
+    Fault::field_invalid("page_token", "is not one that a list returned")
+}
+
+pub async fn list_entries(
+    at: RoomOnLeader<'_>,
+    prefix: KeyPrefix,
+    request: v1::ListEntriesRequest,
+) -> Result<v1::ListEntriesResponse, Fault> {
+    let limits = ReadLimits { count: fields::page_size(request.page_size)?, bytes: PAGE_BYTES };
+    let token = match request.page_token.as_str() {
+        "" => None,
+        token => Some(ListToken::parse(token).ok_or_else(invalid_page_token)?),
+    };
+    at.shard.wait_for_read_consistency(request.consistency).await?;
+    commit_time_if_entries_expired(at).await?;
+    let tables = at.shard.snapshot_tables();
+    let view = view(at, &tables)?;
+    let changed = match &token {
+        None => false,
+        Some(token) if token.changed => true,
+        Some(token) => {
+            last_revision_without_change(&view, &prefix, token.revision).await? != Some(view.revision)
+                || view.may_have_expired_under(&prefix).map_err(broken)?
+        }
+    };
+    let after = token.map(|token| token.after);
+    let page = view.entries(&KeySelector::Prefix(prefix), after.as_ref(), limits).map_err(broken)?;
+    let EntryPage { entries, continue_after } = page;
+    let convert = |(key, entry): (EntryKey, Entry)| match request.keys_only {
+        true => entries::entry(&key, Entry { value: Default::default(), headers: Default::default(), ..entry }),
+        false => entries::entry(&key, entry),
+    };
+    let next = continue_after.map(|after| ListToken { revision: view.revision, changed, after });
+    Ok(v1::ListEntriesResponse {
+        entries: entries.into_iter().map(convert).collect(),
+        next_page_token: next.map(|token| token.format()).unwrap_or_default(),
+        revision: view.revision.0,
+        changed,
+    })
+}
+
+/// Returns a revision that can replace `since` in the condition that nothing under `prefix` changed, without changing
+/// the result. Apply then has to read only the few changes after that revision.
+pub async fn unchanged_up_to(at: RoomOnLeader<'_>, prefix: &KeyPrefix, since: Revision) -> Result<Revision, Fault> {
+    let tables = at.shard.snapshot_tables();
+    Ok(last_revision_without_change(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
+}
+
+/// Returns the revision before the first change under `prefix` after `since`, or the view's revision if there is no
+/// such change. Returns `None` if the view does not have all changes after `since`.
+async fn last_revision_without_change(
+    view: &StateView<'_, SnapshotTables>,
+    prefix: &KeyPrefix,
+    since: Revision,
+) -> Result<Option<Revision>, Fault> {
+    if !(view.header().map_err(broken)?.trimmed_to..=view.revision).contains(&since) {
+        return Ok(None);
+    }
+    let mut read_to = since;
+    while read_to < view.revision {
+        let page =
+            view.changes(read_to, |key| prefix.matches(key), ReadLimits { count: 1, bytes: 0 }).map_err(broken)?;
+        if let Some(change) = page.changes.first() {
+            return Ok(Some(Revision(change.revision.0 - 1)));
+        }
+        read_to = page.read_to;
+        tokio::task::yield_now().await;
+    }
+    Ok(Some(read_to))
+}
+
+pub async fn list_changes(
+    at: RoomOnLeader<'_>,
+    selector: KeySelector,
+    request: v1::ListEntryChangesRequest,
+) -> Result<v1::ListEntryChangesResponse, Fault> {
+    let count = fields::page_size(request.page_size)?;
+    let after = Revision(match request.page_token.as_str() {
+        "" => request.after_revision,
+        token => token.parse().map_err(|_| invalid_page_token())?,
+    });
+    at.shard.read_barrier().await?;
+    let tables = at.shard.snapshot_tables();
+    let view = view(at, &tables)?;
+    let kept_after = view.header().map_err(broken)?.trimmed_to;
+    if after > view.revision {
+        return Err(Fault::cursor_ahead(after.0, view.revision.0));
+    }
+    if after != Revision(0) && after < kept_after {
+        let field = if request.page_token.is_empty() { "after_revision" } else { "page_token" };
+        return Err(Fault::revision_too_old(field, kept_after.0));
+    }
+    // Skip the changes of other keys until one is found, so that only the last page can be empty.
+    let (mut changes, mut read_to) = (Vec::new(), after.max(kept_after));
+    while changes.is_empty() && read_to < view.revision {
+        let page = view.changes(read_to, |key| selector.matches(key), ReadLimits { count, bytes: PAGE_BYTES });
+        let page = page.map_err(broken)?;
+        (changes, read_to) = (page.changes, page.read_to);
+        tokio::task::yield_now().await;
+    }
+    Ok(v1::ListEntryChangesResponse {
+        events: changes.into_iter().map(entries::event).collect(),
+        next_page_token: if read_to < view.revision { read_to.to_string() } else { String::new() },
+        revision: view.revision.0,
+        kept_after_revision: kept_after.0,
+    })
+}
+
+pub async fn describe(
+    at: RoomOnLeader<'_>,
+    request: v1::DescribeStateRequest,
+) -> Result<v1::DescribeStateResponse, Fault> {
+    at.shard.wait_for_read_consistency(request.consistency).await?;
+    let tables = at.shard.snapshot_tables();
+    let view = view(at, &tables)?;
+    let header = view.header().map_err(broken)?;
+    Ok(v1::DescribeStateResponse {
+        entry_count: header.entries,
+        size_bytes: header.bytes,
+        change_count: header.changes,
+        kept_after_revision: header.trimmed_to.0,
+        limits: Some(entries::limits(header.limits)),
+        revision: view.revision.0,
+    })
+}

@@ -1,0 +1,133 @@
+//! Lets the clients that read a key in order to update it take turns, first come, first served.
+//!
+//! Without turns, all clients read the same revision, one conditional write succeeds, and all others must start again.
+//! The winner hears of its success first, so it tends to win the next round too. With turns, the next read is answered
+//! only once the entry has changed. A turn is no lock: it affects no other request, and exists only in the leader's
+//! memory. Correctness rests on the condition of the write alone.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_types::{EntryKey, RoomUid};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Duration of a turn in which the entry does not change. It covers a client's round trip and one commit.
+const TURN: Duration = Duration::from_millis(100);
+/// Longest wait for a turn. After it the read is answered without one, so clients that never write cannot block others.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+/// Number of keys below which the keys of ended turns are not searched for.
+const MIN_KEYS_TO_SWEEP: usize = 64;
+
+/// The turns at all keys of one shard.
+#[derive(Default)]
+pub struct Turns(Mutex<Keys>);
+
+#[derive(Default)]
+struct Keys {
+    lines: HashMap<(RoomUid, EntryKey), Arc<Line>>,
+    /// Number of lines that the last sweep left.
+    left_by_sweep: usize,
+}
+
+/// The clients that wait for one key.
+struct Line {
+    /// Held by the client whose turn is next. The semaphore serves its waiters in order.
+    front: Semaphore,
+    /// End of the current turn, if there is one.
+    turn_ends: watch::Sender<Option<Instant>>,
+}
+
+impl Turns {
+    /// Waits until all earlier callers for this key have had their turn, and starts the caller's.
+    pub async fn wait_for_turn(&self, room: RoomUid, key: &EntryKey) {
+        let line = self.line(room, key);
+        let _ = timeout(MAX_WAIT, line.take_turn()).await;
+    }
+
+    /// Ends the current turn at a key whose entry has changed: its holder has written, or has read a stale revision.
+    pub fn entry_changed(&self, room: RoomUid, key: &EntryKey) {
+        let keys = self.0.lock();
+        if !keys.lines.is_empty()
+            && let Some(line) = keys.lines.get(&(room, key.clone()))
+        {
+            line.turn_ends.send_replace(None);
+        }
+    }
+
+    fn line(&self, room: RoomUid, key: &EntryKey) -> Arc<Line> {
+        let mut keys = self.0.lock();
+        // Sweep whenever the map has doubled, which costs a constant amount per call.
+        if keys.lines.len() >= MIN_KEYS_TO_SWEEP.max(2 * keys.left_by_sweep) {
+            let now = Instant::now();
+            keys.lines.retain(|_, line| Arc::strong_count(line) > 1 || *line.turn_ends.borrow() > Some(now));
+            keys.left_by_sweep = keys.lines.len();
+        }
+        let new = || Arc::new(Line { front: Semaphore::new(1), turn_ends: watch::Sender::new(None) });
+        keys.lines.entry((room, key.clone())).or_insert_with(new).clone()
+    }
+}
+
+impl Line {
+    async fn take_turn(&self) {
+        let _front = self.front.acquire().await;
+        let mut turn_ends = self.turn_ends.subscribe();
+        let current = *turn_ends.borrow();
+        if let Some(deadline) = current {
+            let _ = timeout_at(deadline, turn_ends.wait_for(Option::is_none)).await;
+        }
+        self.turn_ends.send_replace(Some(Instant::now() + TURN));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_types::{RoomNumber, Slot};
+    use futures::future::join_all;
+    use futures::{FutureExt, poll};
+
+    use super::*;
+
+    const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
+
+    fn key(text: &str) -> EntryKey {
+        text.parse().expect("a key")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_change_of_the_entry_admits_the_longest_waiting_reader() {
+        let (turns, counter) = (Turns::default(), key("counter"));
+        turns.wait_for_turn(ROOM, &counter).await;
+        let mut second = Box::pin(turns.wait_for_turn(ROOM, &counter));
+        let mut third = Box::pin(turns.wait_for_turn(ROOM, &counter));
+        assert!(poll!(&mut second).is_pending() && poll!(&mut third).is_pending());
+        assert!(turns.wait_for_turn(ROOM, &key("other")).now_or_never().is_some());
+
+        turns.entry_changed(ROOM, &key("other"));
+        assert!(poll!(&mut second).is_pending());
+        turns.entry_changed(ROOM, &counter);
+        assert!(poll!(&mut third).is_pending() && poll!(&mut second).is_ready() && poll!(&mut third).is_pending());
+        turns.entry_changed(ROOM, &counter);
+        assert!(poll!(&mut third).is_ready());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn readers_that_never_write_delay_others_by_a_bounded_time() {
+        let (turns, counter, start) = (Turns::default(), key("counter"), Instant::now());
+        let waits = join_all((0..50).map(|_| turns.wait_for_turn(ROOM, &counter).map(|()| start.elapsed()))).await;
+        assert_eq!(waits[..3], [Duration::ZERO, TURN, 2 * TURN]);
+        assert_eq!(waits.last(), Some(&MAX_WAIT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn keys_of_ended_turns_are_forgotten() {
+        let turns = Turns::default();
+        for number in 0..1_000 {
+            turns.wait_for_turn(ROOM, &key(&number.to_string())).await;
+            tokio::time::advance(TURN).await;
+        }
+        assert!(turns.0.lock().lines.len() <= MIN_KEYS_TO_SWEEP);
+    }
+}
