@@ -12,6 +12,7 @@ mod moment;
 mod operator;
 mod participants;
 mod queue;
+mod state;
 mod sync;
 
 use std::path::PathBuf;
@@ -29,6 +30,10 @@ pub use participants::{AttachArgs, ParticipantsCommand};
 pub use queue::{
     DeliveriesArgs, MoveArgs, NackArgs, Overflow, PeekArgs, PeekedState, QueueArgs, QueueCommand, QueueState,
     ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
+};
+pub use state::{
+    AddToEntryArgs, AdditionField, DeleteEntryArgs, EntryArgs, EntryField, EntryWriteArgs, GetEntryArgs,
+    KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteField,
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 
@@ -55,7 +60,7 @@ pub enum Command {
         #[command(subcommand)]
         command: RoomsCommand,
     },
-    /// Use a room's queues, messages, documents and participants
+    /// Use a room's queues, messages, documents, state and participants
     Room {
         #[command(flatten)]
         client: ClientFlags,

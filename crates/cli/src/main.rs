@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{}", verbs::explain(&error));
-            ExitCode::FAILURE
+            ExitCode::from(verbs::exit_status(&error))
         }
     }
 }

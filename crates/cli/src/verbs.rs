@@ -13,12 +13,13 @@ mod payload;
 pub mod print;
 mod queue;
 mod rooms;
+mod state;
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
 
 use crate::flags::{ClientFlags, RoomCommand, RoomsCommand};
-pub use failure::explain;
+pub use failure::{exit_status, explain};
 
 /// Runs `conclave rooms …`.
 pub async fn run_rooms(flags: &ClientFlags, command: RoomsCommand) -> Result<()> {
@@ -32,6 +33,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Queue { command } => queue::run(&client, flags.output, command).await,
         RoomCommand::Messaging { command } => messaging::run(&client, flags.output, command).await,
         RoomCommand::Sync { command } => documents::run(&client, flags.output, command).await,
+        RoomCommand::State { command } => state::run(&client, flags.output, command).await,
         RoomCommand::Participants { command } => participants::run(&client, flags.output, command).await,
     }
 }

@@ -12,6 +12,7 @@ use super::events::FollowArgs;
 use super::messaging::MessagingCommand;
 use super::participants::ParticipantsCommand;
 use super::queue::QueueCommand;
+use super::state::StateCommand;
 use super::sync::SyncCommand;
 
 /// Connection and output flags shared by all client commands.
@@ -71,7 +72,7 @@ pub enum RoomsCommand {
         #[arg(long)]
         etag: Option<String>,
     },
-    /// Follow what happens in a room: documents, messages, queues and participants
+    /// Follow what happens in a room: documents, messages, queues, state and participants
     Watch {
         room: RoomName,
         /// Topic to watch; may be repeated; defaults to all topics that the token allows
@@ -87,6 +88,7 @@ pub enum WatchTopic {
     Documents,
     Messages,
     Queues,
+    State,
     Participants,
 }
 
@@ -131,6 +133,13 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: SyncCommand,
     },
+    /// Read, write and watch the room's key-value state
+    #[command(after_help = "Exit status: 3 if a condition does not hold, 4 if `get` finds no entry, \
+                            2 for invalid arguments, and 1 for other failures.")]
+    State {
+        #[command(subcommand)]
+        command: StateCommand,
+    },
     /// List and watch the room's participants, or attach as one
     Participants {
         #[command(subcommand)]
@@ -162,7 +171,7 @@ pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
 }
 
 /// Validates that the text is JSON and returns it unchanged.
-fn json(text: &str) -> Result<String, String> {
+pub(super) fn json(text: &str) -> Result<String, String> {
     serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("must be JSON: {error}"))?;
     Ok(text.to_owned())
 }

@@ -5,7 +5,7 @@ use clap::Args;
 #[derive(Debug, Clone, Args)]
 pub struct FollowArgs {
     /// Show only events after this room revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0)]
+    #[arg(long, visible_alias = "after", value_name = "REVISION", default_value_t = 0)]
     pub after_revision: u64,
     #[command(flatten)]
     pub end: StopConditionArgs,

@@ -65,7 +65,8 @@ pub struct CreateToken {
     /// Role of the participant: user, agent or tool
     #[arg(long, default_value_t)]
     pub role: Role,
-    /// Scope to grant, such as `queues.send` or `sync=notes/*`; may be repeated; defaults to all scopes
+    /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to all
+    /// scopes
     #[arg(long = "scope")]
     pub scopes: Vec<String>,
     /// Lifetime of the token

@@ -132,3 +132,4 @@ fn invalid_arguments_are_rejected_by_the_parser() {
 }
 
 mod queue;
+mod state;

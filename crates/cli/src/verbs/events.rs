@@ -10,7 +10,7 @@ use conclave_proto::v1;
 use conclave_proto::v1::event::Kind;
 use serde_json::{Map, Value, json};
 
-use super::{body, print, queue};
+use super::{body, print, queue, state};
 use crate::flags::{Output, StopConditionArgs};
 
 /// Time for which a command keeps trying to resume a lost stream.
@@ -33,13 +33,13 @@ pub async fn print_event_stream(
             UpdateKind::Events(batch) => {
                 let events = batch.events().context("the events cannot be read")?;
                 for event in events.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-                    print::line(&line(output, &Entry::of(event)))?;
+                    print::text(&event_lines(output, event))?;
                     left -= 1;
                 }
             }
-            UpdateKind::Gap(gap) => print::line(&line(output, &Entry::gap(&gap)))?,
+            UpdateKind::Gap(gap) => print::line(&line(output, &Row::gap(&gap)))?,
             UpdateKind::Live(live) => {
-                print::line(&line(output, &Entry::live(update.revision.max(live.revision))))?;
+                print::line(&line(output, &Row::live(update.revision.max(live.revision))))?;
                 if end.until_live {
                     return Ok(());
                 }
@@ -49,8 +49,27 @@ pub async fn print_event_stream(
     Ok(())
 }
 
+/// Renders a complete list of events: as the table of a stream, or as one JSON array of the objects of a stream.
+pub fn rendered(output: Output, events: Vec<v1::Event>) -> Result<String> {
+    match output {
+        Output::Json => print::document(&events.into_iter().map(|event| Row::of(event).to_json()).collect()),
+        Output::Table => {
+            Ok(events.into_iter().fold(head() + "\n", |table, event| table + event_lines(output, event).as_str()))
+        }
+    }
+}
+
+/// Renders an event as one line. In a table, a snapshot of state entries is followed by one line for each entry.
+fn event_lines(output: Output, event: v1::Event) -> String {
+    let entries = match (output, &event.kind) {
+        (Output::Table, Some(Kind::EntrySnapshot(snapshot))) => snapshot.entries.iter().map(Row::entry).collect(),
+        _ => Vec::new(),
+    };
+    std::iter::once(Row::of(event)).chain(entries).map(|row| line(output, &row) + "\n").collect()
+}
+
 /// A line to print.
-struct Entry {
+struct Row {
     revision: u64,
     time: Option<String>,
     participant: String,
@@ -61,13 +80,13 @@ struct Entry {
     fields: Map<String, Value>,
 }
 
-impl Entry {
-    fn of(event: v1::Event) -> Entry {
+impl Row {
+    fn of(event: v1::Event) -> Row {
         let (kind, summary, fields) = match event.kind {
             Some(kind) => contents(kind),
             None => ("unknown", "of a later version".to_owned(), json!({})),
         };
-        Entry {
+        Row {
             revision: event.revision,
             time: event.time.map(|time| time.to_string()),
             participant: event.participant,
@@ -77,22 +96,38 @@ impl Entry {
         }
     }
 
-    fn gap(gap: &v1::Gap) -> Entry {
+    /// Returns the table row of one entry of a snapshot, with the revision, time and participant of its last write.
+    fn entry(entry: &v1::Entry) -> Row {
+        Row {
+            time: entry.update_time.map(|time| time.to_string()),
+            participant: entry.writer.clone(),
+            ..Row::about("entry", entry.revision, state::entry_summary(entry), json!({}))
+        }
+    }
+
+    fn gap(gap: &v1::Gap) -> Row {
         let v1::Gap { from_revision: from, to_revision: to, dropped_count: dropped } = *gap;
         let summary = match dropped {
             0 => format!("what was after {from} and up to {to} is not kept any more"),
             dropped => format!("{dropped} dropped: read too slowly"),
         };
         let fields = json!({"from_revision": from, "to_revision": to, "dropped_count": dropped});
-        Entry::about("gap", to, summary, fields)
+        Row::about("gap", to, summary, fields)
     }
 
-    fn live(revision: u64) -> Entry {
-        Entry::about("live", revision, "what follows is new".to_owned(), json!({}))
+    fn live(revision: u64) -> Row {
+        Row::about("live", revision, "what follows is new".to_owned(), json!({}))
     }
 
-    fn about(kind: &'static str, revision: u64, summary: String, fields: Value) -> Entry {
-        Entry { revision, time: None, participant: String::new(), kind, summary, fields: object(fields) }
+    fn about(kind: &'static str, revision: u64, summary: String, fields: Value) -> Row {
+        Row { revision, time: None, participant: String::new(), kind, summary, fields: object(fields) }
+    }
+
+    fn to_json(&self) -> Value {
+        let Row { revision, time, participant, kind, fields, .. } = self;
+        let mut whole = object(json!({"revision": revision, "time": time, "participant": participant, "kind": kind}));
+        whole.extend(fields.clone());
+        Value::Object(whole)
     }
 }
 
@@ -161,7 +196,22 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
             let summary = format!("{}  {word}", short_name(&who));
             ("participant_change", summary, json!({"change": word, "participant": participant(&who)}))
         }
+        Kind::EntryChange(change) => ("entry_change", state::change_summary(&change), state::change_fields(&change)),
+        Kind::EntrySnapshot(snapshot) => entry_snapshot_contents(&snapshot),
+        Kind::Progress(_) => ("progress", "all changes up to this revision were sent".to_owned(), json!({})),
     }
+}
+
+fn entry_snapshot_contents(snapshot: &v1::EntrySnapshot) -> (&'static str, String, Value) {
+    let v1::EntrySnapshot { entries, part, more } = snapshot;
+    let count = if entries.len() == 1 { "1 entry".to_owned() } else { format!("{} entries", entries.len()) };
+    let summary = match (part, more) {
+        (0, false) => count,
+        (_, false) => format!("{count} in part {part}, the last"),
+        (_, true) => format!("{count} in part {part}"),
+    };
+    let entries: Vec<Value> = entries.iter().map(state::entry_fields).collect();
+    ("entry_snapshot", summary, json!({"entries": entries, "part": part, "more": more}))
 }
 
 fn document_change_label(kind: v1::document_change::Kind) -> &'static str {
@@ -216,16 +266,10 @@ fn head() -> String {
     columns("REVISION", "TIME", "PARTICIPANT", "KIND", "WHAT")
 }
 
-fn line(output: Output, entry: &Entry) -> String {
-    let Entry { revision, time, participant, kind, summary, fields } = entry;
+fn line(output: Output, row: &Row) -> String {
+    let Row { revision, time, participant, kind, summary, .. } = row;
     match output {
-        Output::Json => {
-            let mut whole = object(json!({
-                "revision": revision, "time": time, "participant": participant, "kind": kind,
-            }));
-            whole.extend(fields.clone());
-            Value::Object(whole).to_string()
-        }
+        Output::Json => print::json_line(&row.to_json()),
         Output::Table => {
             let revision = if *revision == 0 { "-".to_owned() } else { revision.to_string() };
             columns(&revision, time.as_deref().unwrap_or("-"), dash(participant), kind, summary)

@@ -1,4 +1,4 @@
-//! Formats a failed command's error message, error reason and suggested fix.
+//! Formats a failed command's error message, error reason and suggested fix, and chooses its exit status.
 
 use std::fmt::Write;
 
@@ -8,8 +8,7 @@ use conclave_proto::v1::ErrorReason;
 /// Returns the text that a failed command prints.
 pub fn explain(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error:#}");
-    let reason = error.downcast_ref::<ClientError>().and_then(|error| error.reason);
-    if let Some(reason) = reason {
+    if let Some(reason) = reason_of(error) {
         let name = reason.as_str_name();
         // Writing to a string does not fail.
         let _ = write!(text, "\nreason: {}", name.strip_prefix("ERROR_REASON_").unwrap_or(name));
@@ -18,6 +17,20 @@ pub fn explain(error: &anyhow::Error) -> String {
         }
     }
     text
+}
+
+/// Returns the exit status of a failed command. A failed condition and an absent entry have their own statuses, because
+/// scripts expect these results and act on them. Status 2 is left to clap, which uses it for invalid arguments.
+pub fn exit_status(error: &anyhow::Error) -> u8 {
+    match reason_of(error) {
+        Some(ErrorReason::ConditionFailed) => 3,
+        Some(ErrorReason::EntryNotFound) => 4,
+        _ => 1,
+    }
+}
+
+fn reason_of(error: &anyhow::Error) -> Option<ErrorReason> {
+    error.downcast_ref::<ClientError>().and_then(|error| error.reason)
 }
 
 /// Returns a suggested fix, or `None` if the error message is sufficient.
@@ -46,6 +59,17 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::VersionLimit => "delete versions with `conclave room sync delete-version`",
         ErrorReason::PatchTestFailed => "read the document again and patch what it holds now",
         ErrorReason::NeedSync => "open the document and push what its state vector lacks",
+        ErrorReason::EntryNotFound => "look for the key in `conclave room state list`",
+        ErrorReason::ConditionFailed => "read the entry again with `conclave room state get`, and decide again",
+        ErrorReason::RevisionTooOld => {
+            "use a newer revision, or keep more changes from now on with `conclave room state limits --max-changes`"
+        }
+        ErrorReason::StateFull => {
+            "delete entries, or raise --max-entries and --max-bytes with `conclave room state limits`"
+        }
+        ErrorReason::NotAnInteger | ErrorReason::IntegerOverflow => {
+            "look at the value with `conclave room state get`, or replace it with `conclave room state put`"
+        }
         ErrorReason::CursorAhead => "begin again without --after-revision",
         ErrorReason::ParticipantNotFound => "see who is attached with `conclave room participants list`",
         ErrorReason::ParticipantNameHeld => {
@@ -84,6 +108,14 @@ mod tests {
     fn api_error_wrapped_in_context_still_prints_its_reason() {
         let error = Err::<(), _>(refused(ErrorReason::TooLarge)).context("message 2").unwrap_err();
         assert_eq!(explain(&error), "error: message 2: InvalidArgument: no such room\nreason: TOO_LARGE");
+    }
+
+    #[test]
+    fn only_a_failed_condition_and_an_absent_entry_have_their_own_exit_status() {
+        assert_eq!(exit_status(&refused(ErrorReason::ConditionFailed)), 3);
+        assert_eq!(exit_status(&refused(ErrorReason::EntryNotFound).context("reading")), 4);
+        assert_eq!(exit_status(&refused(ErrorReason::RoomNotFound)), 1);
+        assert_eq!(exit_status(&anyhow::anyhow!("no token")), 1);
     }
 
     #[test]

@@ -73,7 +73,7 @@ pub(super) async fn table(client: &TableClient) -> Result<Arc<ClusterTable>> {
 /// The valid scopes, as listed in the error for an unknown scope.
 const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.send, queues.receive, queues.list, \
                       messaging.broadcast, messaging.send, messaging.read, messaging.list, sync, sync=PATH, \
-                      sync.read=PATH";
+                      sync.read=PATH, state, state=KEY, state.read=KEY";
 
 /// Converts scope names to rights. An empty list grants all rights.
 fn rights(scopes: &[String]) -> Result<Rights> {
@@ -95,9 +95,12 @@ fn rights(scopes: &[String]) -> Result<Rights> {
             "messaging.read" => rights.messaging.read = true,
             "messaging.list" => rights.messaging.list = true,
             "sync" => rights.sync = PathRights::All,
+            "state" => rights.state = PathRights::All,
             other => match other.split_once('=') {
                 Some(("sync", path)) => grant(&mut rights.sync, path, false),
                 Some(("sync.read", path)) => grant(&mut rights.sync, path, true),
+                Some(("state", key)) => grant(&mut rights.state, key, false),
+                Some(("state.read", key)) => grant(&mut rights.state, key, true),
                 _ => bail!("scope {other:?} is not one of {SCOPES}"),
             },
         }
@@ -105,13 +108,13 @@ fn rights(scopes: &[String]) -> Result<Rights> {
     Ok(rights)
 }
 
-/// Grants access to the documents that match `path`. The permission is appended to keep the order of the flags, which
-/// matters because the first matching path wins.
-fn grant(sync: &mut PathRights, path: &str, read_only: bool) {
+/// Grants access to the documents or state entries that match `path`. The permission is appended to keep the order of
+/// the flags, which matters because the first matching path wins.
+fn grant(rights: &mut PathRights, path: &str, read_only: bool) {
     let path = GrantedPath { pattern: path.into(), read_only };
-    match sync {
+    match rights {
         PathRights::All => {}
-        PathRights::None => *sync = PathRights::Paths(vec![path]),
+        PathRights::None => *rights = PathRights::Paths(vec![path]),
         PathRights::Paths(paths) => paths.push(path),
     }
 }
@@ -133,6 +136,16 @@ mod tests {
         let sync = PathRights::Paths(vec![path("notes/*", true), path("drafts/a", false)]);
         assert_eq!(some, Rights { messaging, sync, ..Default::default() });
         assert_eq!(given(&["sync", "sync.read=a"]).expect("scopes").sync, PathRights::All);
+    }
+
+    #[test]
+    fn state_scopes_grant_keys_in_the_given_order_and_no_documents() {
+        let path = |text: &str, read_only| GrantedPath { pattern: text.into(), read_only };
+        let state = PathRights::Paths(vec![path("config/*", true), path("locks/a=b", false)]);
+        let granted = given(&["state.read=config/*", "state=locks/a=b"]).expect("scopes");
+        assert_eq!(granted, Rights { state, ..Default::default() });
+        assert_eq!(given(&["state"]).expect("scopes"), Rights { state: PathRights::All, ..Default::default() });
+        assert_eq!(given(&["sync"]).expect("scopes").state, PathRights::None);
     }
 
     #[test]

@@ -30,7 +30,8 @@ pub fn text(text: String) -> Content {
     Content { body: text.into(), content_type: "text/plain; charset=utf-8" }
 }
 
-fn read_file(path: &Path) -> std::io::Result<Bytes> {
+/// Reads a file, or standard input if the path is `-`.
+pub fn read_file(path: &Path) -> std::io::Result<Bytes> {
     if path != Path::new("-") {
         return Ok(std::fs::read(path)?.into());
     }

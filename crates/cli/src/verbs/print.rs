@@ -31,7 +31,28 @@ pub fn rendered(output: Output, columns: &[&str], records: &[Vec<Value>]) -> Res
 
 /// Pretty-prints a JSON document with a trailing newline.
 pub fn document(value: &Value) -> Result<String> {
-    Ok(serde_json::to_string_pretty(value)? + "\n")
+    Ok(escape_controls_in_json(serde_json::to_string_pretty(value)?) + "\n")
+}
+
+/// Renders a JSON value on one line, without a trailing newline.
+pub fn json_line(value: &Value) -> String {
+    escape_controls_in_json(value.to_string())
+}
+
+/// Escapes the control characters U+007F to U+009F. JSON allows them in strings, but some terminals execute them.
+fn escape_controls_in_json(json: String) -> String {
+    let needs_escape = |c: char| ('\u{7f}'..='\u{9f}').contains(&c);
+    if !json.contains(needs_escape) {
+        return json;
+    }
+    let mut escaped = String::with_capacity(json.len());
+    for c in json.chars() {
+        match needs_escape(c) {
+            true => escaped.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => escaped.push(c),
+        }
+    }
+    escaped
 }
 
 /// Prints one line of a stream and flushes.
@@ -41,8 +62,13 @@ pub fn line(line: &str) -> Result<()> {
 
 /// Prints text without adding a newline, and flushes.
 pub fn text(text: &str) -> Result<()> {
+    bytes(text.as_bytes())
+}
+
+/// Prints bytes exactly as they are, and flushes.
+pub fn bytes(bytes: &[u8]) -> Result<()> {
     let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes())?;
+    out.write_all(bytes)?;
     Ok(out.flush()?)
 }
 

@@ -110,6 +110,7 @@ async fn watch(
         WatchTopic::Documents => v1::Topic::Documents.into(),
         WatchTopic::Messages => v1::Topic::Messages.into(),
         WatchTopic::Queues => v1::Topic::Queues.into(),
+        WatchTopic::State => v1::Topic::State.into(),
         WatchTopic::Participants => v1::Topic::Participants.into(),
     };
     let request = v1::WatchRoomRequest {

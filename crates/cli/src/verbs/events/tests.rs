@@ -11,7 +11,7 @@ fn message(body: &'static [u8], lane: v1::Lane) -> v1::Event {
 }
 
 fn json_of(event: v1::Event) -> Value {
-    serde_json::from_str(&line(Output::Json, &Entry::of(event))).expect("one JSON object")
+    serde_json::from_str(&line(Output::Json, &Row::of(event))).expect("one JSON object")
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn message_is_printed_with_its_durability_and_text_body() {
         })
     );
     assert_eq!(
-        line(Output::Table, &Entry::of(message(b"hi\nthere", v1::Lane::Ephemeral))),
+        line(Output::Table, &Row::of(message(b"hi\nthere", v1::Lane::Ephemeral))),
         "7         2023-11-14T22:13:20.005Z  ann           message               ephemeral  chat  hi there"
     );
 }
@@ -35,7 +35,7 @@ fn message_is_printed_with_its_durability_and_text_body() {
 fn binary_message_body_is_printed_as_base64() {
     let printed = json_of(message(&[0xff, 0], v1::Lane::Durable));
     assert_eq!((&printed["body"], &printed["encoding"]), (&json!("/wA="), &json!("base64")));
-    assert!(line(Output::Table, &Entry::of(message(&[0xff, 0], v1::Lane::Durable))).ends_with("chat  2 bytes"));
+    assert!(line(Output::Table, &Row::of(message(&[0xff, 0], v1::Lane::Durable))).ends_with("chat  2 bytes"));
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn every_event_kind_prints_as_one_line() {
     for kind in kinds {
         let event = v1::Event { kind: Some(kind), ..Default::default() };
         assert!(json_of(event.clone()).is_object());
-        lines.push(line(Output::Table, &Entry::of(event)));
+        lines.push(line(Output::Table, &Row::of(event)));
     }
     assert!(lines.iter().all(|line| !line.contains('\n') && line.starts_with("-         -  ")), "{lines:#?}");
     let ends = [
@@ -80,6 +80,45 @@ fn every_event_kind_prints_as_one_line() {
     for (line, end) in lines.iter().zip(ends) {
         assert!(line.ends_with(end), "{line}");
     }
+}
+
+fn state_entry(key: &str, value: &'static [u8]) -> v1::Entry {
+    v1::Entry { key: key.into(), value: value.into(), revision: 5, writer: "ann".into(), ..Default::default() }
+}
+
+fn state_event(kind: Kind) -> v1::Event {
+    v1::Event { revision: 7, kind: Some(kind), ..Default::default() }
+}
+
+#[test]
+fn snapshot_of_entries_is_one_json_object_but_a_table_row_for_each_entry() {
+    let entries = vec![state_entry("a", b"one\n\x1btwo"), state_entry("b", &[0xff])];
+    let event = state_event(Kind::EntrySnapshot(v1::EntrySnapshot { entries, part: 1, more: true }));
+    let expected = [
+        columns("7", "-", "-", "entry_snapshot", "2 entries in part 1"),
+        columns("5", "-", "ann", "entry", "a  one  two"),
+        columns("5", "-", "ann", "entry", "b  1 bytes"),
+    ];
+    assert_eq!(event_lines(Output::Table, event.clone()).lines().collect::<Vec<_>>(), expected);
+    let printed: Value = serde_json::from_str(&event_lines(Output::Json, event)).expect("one JSON object");
+    assert_eq!((&printed["part"], &printed["more"]), (&json!(1), &json!(true)));
+    assert_eq!(printed["entries"][1]["value"], "/w==");
+}
+
+#[test]
+fn list_of_entry_changes_names_each_change_and_shows_written_values() {
+    use v1::entry_change::Kind::{Deleted, Expired, Written};
+    let changes = [(Written, Some(state_entry("a", b"one"))), (Deleted, None), (Expired, None)].map(|(kind, entry)| {
+        state_event(Kind::EntryChange(v1::EntryChange { kind: kind.into(), key: "a".into(), entry }))
+    });
+    let table = rendered(Output::Table, changes.to_vec()).expect("a table");
+    let expected =
+        ["a  written  one", "a  deleted", "a  expired"].map(|what| columns("7", "-", "-", "entry_change", what));
+    assert_eq!(table.lines().skip(1).collect::<Vec<_>>(), expected);
+    let printed: Value =
+        serde_json::from_str(&rendered(Output::Json, changes.to_vec()).expect("JSON")).expect("an array");
+    assert_eq!((&printed[0]["key"], &printed[0]["entry"]["value"]), (&json!("a"), &json!("one")));
+    assert_eq!((&printed[2]["change"], &printed[2]["entry"]), (&json!("expired"), &Value::Null));
 }
 
 /// Runs `print_event_stream` with the stop conditions `end` and returns how many stream elements it reads. The stream has four

@@ -1,0 +1,32 @@
+//! Implements `conclave room state …`.
+
+mod format;
+mod limits;
+mod read;
+mod write;
+
+use anyhow::Result;
+use conclave_client::Client;
+use conclave_proto::resource::EntryPath;
+
+use crate::flags::{EntryArgs, Output, StateCommand};
+pub use format::{change_fields, change_summary, entry_fields, entry_summary};
+
+pub async fn run(client: &Client, output: Output, command: StateCommand) -> Result<()> {
+    match command {
+        StateCommand::Get(get) => read::get(client, output, &get).await,
+        StateCommand::Put(put) => write::put(client, output, &put).await,
+        StateCommand::Add(add) => write::add(client, output, &add).await,
+        StateCommand::Delete(delete) => write::delete(client, output, &delete).await,
+        StateCommand::List(list) => read::list(client, output, &list).await,
+        StateCommand::Watch { selection, follow } => read::watch(client, output, &selection, &follow).await,
+        StateCommand::History { selection, after_revision } => {
+            read::history(client, output, &selection, after_revision).await
+        }
+        StateCommand::Limits(given) => limits::run(client, output, &given).await,
+    }
+}
+
+fn entry_name(target: &EntryArgs) -> String {
+    EntryPath { room: target.room.clone(), key: target.key.clone() }.to_string()
+}

@@ -1,0 +1,54 @@
+//! Implements `state limits`, which shows and changes the limits of a room's state.
+
+use anyhow::{Context, Result};
+use conclave_client::Client;
+use conclave_proto::v1;
+
+use super::format;
+use crate::flags::{Output, StateLimitsArgs};
+use crate::verbs::{print, rooms};
+
+pub async fn run(client: &Client, output: Output, given: &StateLimitsArgs) -> Result<()> {
+    let parent = rooms::name(&given.room);
+    let describe = v1::DescribeStateRequest { parent: parent.clone(), ..Default::default() };
+    let described = match limits_to_change(given) {
+        None => client.describe_state(describe).await?,
+        Some(limits) => {
+            let update = v1::UpdateStateLimitsRequest { parent, limits: Some(limits), ..Default::default() };
+            client.update_state_limits(update).await?;
+            // The two calls need different scopes, so the second may fail although the first has succeeded.
+            client.describe_state(describe).await.context("the limits were changed, but cannot be shown")?
+        }
+    };
+    print::text(&format::size_and_limits(output, &described)?)
+}
+
+/// Returns the limits that the flags give, or `None` without flags. The API leaves a limit of 0 unchanged.
+fn limits_to_change(given: &StateLimitsArgs) -> Option<v1::StateLimits> {
+    let limits = v1::StateLimits {
+        max_entries: given.max_entries.unwrap_or_default(),
+        max_bytes: given.max_bytes.unwrap_or_default(),
+        max_changes: given.max_changes.unwrap_or_default(),
+        max_change_bytes: given.max_change_bytes.unwrap_or_default(),
+    };
+    (limits != v1::StateLimits::default()).then_some(limits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_given_limits_are_changed() {
+        let without_flags = StateLimitsArgs {
+            room: "lab".parse().expect("a room"),
+            max_entries: None,
+            max_bytes: None,
+            max_changes: None,
+            max_change_bytes: None,
+        };
+        assert_eq!(limits_to_change(&without_flags), None);
+        let limits = limits_to_change(&StateLimitsArgs { max_changes: Some(5), ..without_flags });
+        assert_eq!(limits, Some(v1::StateLimits { max_changes: 5, ..Default::default() }));
+    }
+}
