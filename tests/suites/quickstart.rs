@@ -1,9 +1,9 @@
-//! Runs the commands of the README and the quick start, exactly as written, against a real cluster, also with the
-//! packaged binary. Also tests what `conclave doctor` reports for mistakes.
+//! Runs the commands of the README, the quick start and the page on state, exactly as written, against a real cluster.
+//! Runs the quick start also with the packaged binary, and tests what `conclave doctor` reports for mistakes.
 //!
 //! Every line of an `sh` block is a command, and the following `text` block is its expected output; `…` matches text
-//! that varies between runs. A block with background commands runs as a whole, in bash. Only the build commands in
-//! [`BUILDS`] are skipped.
+//! that varies between runs. A block that has background commands or keeps output in a variable runs as a whole, in
+//! bash. Only the build commands in [`BUILDS`] are skipped.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -12,9 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use conclave_proto::v1::DeleteEntryRequest;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
 use conclave_tests::node::report_skipped;
+use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -37,9 +39,9 @@ struct Step {
 }
 
 impl Step {
-    /// Returns the commands to run: one per line, or the whole block if it has background commands.
+    /// Returns the commands to run: one per line, or the whole block if its lines need to share a shell.
     fn typed(&self) -> Vec<String> {
-        match self.commands.iter().any(|command| command.ends_with('&')) {
+        match self.commands.iter().any(|command| command.ends_with('&') || command.contains("=$(")) {
             true => vec![self.commands.join("\n")],
             false => self.commands.clone(),
         }
@@ -145,14 +147,19 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
 
 /// Runs all commands of a page with `program`, against a new cluster of the same binary.
 async fn run_commands_of_page(path: &str, program: &Path) -> Result<()> {
-    let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
     // Wait until the cluster serves, using a room that the pages do not use.
     cluster.client_with_room("dev", "born").await?;
+    run_commands_against_cluster(path, &program, &cluster).await
+}
+
+/// Runs all commands of a page against a cluster that already serves. `program` must be an absolute path.
+async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Cluster) -> Result<()> {
+    let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
     let bin = TempDir::new()?;
-    symlink(&program, bin.path().join("conclave"))?;
+    symlink(program, bin.path().join("conclave"))?;
     let environment = [
         ("PATH", format!("{}:{}", bin.path().display(), std::env::var("PATH")?)),
         // The variables that `conclave dev` prints.
@@ -194,6 +201,21 @@ async fn the_readme_commands_print_the_documented_output() -> Result<()> {
 #[tokio::test]
 async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
     within(run_commands_of_page("docs/quickstart.md", &binary()?)).await
+}
+
+#[tokio::test]
+async fn the_state_commands_and_recipes_print_the_documented_output() -> Result<()> {
+    within(async {
+        let program = std::path::absolute(binary()?)?;
+        let cluster = start_cluster(&program)?;
+        let client = cluster.client_with_room("dev", "first-room").await?;
+        // A new cluster refuses state methods until it has raised its feature level. Deleting an absent entry tests
+        // for that without changing the room.
+        let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
+        eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
+        run_commands_against_cluster("docs/state.md", &program, &cluster).await
+    })
+    .await
 }
 
 #[tokio::test]
