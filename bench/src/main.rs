@@ -46,6 +46,8 @@ cargo xtask bench [what]
              the same batches as in `sustained`, 30 s for each size, on both
   rabbitmq   ours beside three nodes of RabbitMQ, in turn, five rounds; installs Debian's package
   yjs        documents beside Hocuspocus and y-websocket, in turn, five rounds; installs both from npm
+  etcd [group…]
+             key-value state beside three members of etcd, in turn, five rounds; installs etcd
   everything all of these, one after the other, and the summary; some three hours
   summary    makes bench/results/README.md of the newest run of each
 

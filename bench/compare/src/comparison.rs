@@ -16,7 +16,7 @@ use crate::work::{System, WORKS, Work};
 /// Usual number of rounds.
 pub const ROUNDS: usize = 5;
 /// Time limit for one system's run in a round; a system that exceeds it counts as hung.
-const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+pub const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Results of one system, one element per round.
 pub struct Turns<S, T> {

@@ -4,7 +4,7 @@
 //! down. Five rounds of turns give five ratios for each workload. The servers exit whenever this program exits.
 //!
 //! Start with [`comparison`]. [`work`] defines the workloads and their targets, and [`cluster`] the trait that each
-//! system implements. [`yjs`] has its own workloads.
+//! system implements. [`yjs`] and [`state`] have their own workloads.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod before;
@@ -14,6 +14,7 @@ mod nats;
 mod ours;
 mod rabbitmq;
 mod servers;
+mod state;
 mod sustained;
 mod work;
 mod yjs;
@@ -33,6 +34,7 @@ cargo xtask bench nats sustained
                              the same three with batches of 128 B to 64 KiB items by eight clients, 30 s each
 cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
+cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
@@ -54,7 +56,8 @@ async fn run(what: &str) -> Result<()> {
     let is_sustained = what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained");
     if before::is_comparison_requested() {
         before::binary()?;
-        ensure!(!is_sustained && what != "rabbitmq", "only `nats` and `yjs` compare with an earlier build\n\n{USAGE}");
+        let is_supported = !is_sustained && matches!(what, "nats" | "yjs");
+        ensure!(is_supported, "only `nats` and `yjs` compare with an earlier build\n\n{USAGE}");
     }
     if is_sustained {
         let rows = sustained::run().await?;
@@ -67,6 +70,7 @@ async fn run(what: &str) -> Result<()> {
         "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
+        "etcd" => state::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
     let name = if before::is_comparison_requested() { format!("{what}-before") } else { what.to_owned() };

@@ -1,9 +1,9 @@
-//! `cargo xtask bench nats`, `bench rabbitmq` and `bench yjs`: installs the other system, then compares Conclave with
-//! it.
+//! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs` and `bench etcd`: installs the other system, then compares
+//! Conclave with it.
 //!
 //! RabbitMQ is a Debian package (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS has no
 //! current package, so Go builds the release pinned in `bench/compare/nats/go.mod`; the binary is kept next to the
-//! target directory.
+//! target directory. [`etcd`] chooses among three sources of etcd.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::packages::{self, YJS_SERVERS};
 use crate::setup::{self, Purpose};
-use crate::{ONE_WORKER, replace_process};
+use crate::{ONE_WORKER, etcd, replace_process};
 
 /// Folder of the `go.mod` that pins the NATS version, relative to the workspace root.
 const PIN: &str = "bench/compare/nats";
@@ -27,12 +27,13 @@ pub enum Peer {
     RabbitMq,
     /// Hocuspocus and y-websocket.
     Yjs,
+    Etcd,
 }
 
 impl Peer {
     /// Returns the system to compare with, if the arguments of `bench` name one.
     pub fn named(arguments: &[String]) -> Option<Peer> {
-        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs];
+        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd];
         all.into_iter().find(|peer| arguments.first().is_some_and(|name| name == peer.name()))
     }
 
@@ -41,6 +42,7 @@ impl Peer {
             // These need no system packages beyond those for the build.
             Peer::Nats | Peer::Yjs => Purpose::Build,
             Peer::RabbitMq => Purpose::RabbitMq,
+            Peer::Etcd => etcd::Source::find().purpose(),
         }
     }
 
@@ -49,6 +51,7 @@ impl Peer {
             Peer::Nats => "nats",
             Peer::RabbitMq => "rabbitmq",
             Peer::Yjs => "yjs",
+            Peer::Etcd => "etcd",
         }
     }
 }
@@ -59,6 +62,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         Peer::Nats => Some(("CONCLAVE_NATS_SERVER", nats_server(cargo)?)),
         Peer::RabbitMq => None,
         Peer::Yjs => Some((YJS_SERVERS.variable, yjs_servers(cargo)?)),
+        Peer::Etcd => Some((etcd::VARIABLE, etcd::Source::find().binary(&cargo.tools())?)),
     };
     let product = cargo.build_conclave_binary()?;
     let mut command = Command::new(cargo.build_comparison()?);
@@ -134,5 +138,6 @@ mod tests {
         let named = |name: &str| Peer::named(&[name.to_owned()]);
         assert_eq!((named("nats"), named("rabbitmq"), named("send")), (Some(Peer::Nats), Some(Peer::RabbitMq), None));
         assert_eq!((named("yjs"), Peer::named(&[])), (Some(Peer::Yjs), None));
+        assert_eq!(named("etcd"), Some(Peer::Etcd));
     }
 }

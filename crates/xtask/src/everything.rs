@@ -8,13 +8,14 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 11] = [
+const RUNS: [&str; 12] = [
     "all",
     "curves",
     "yjs",
     "nats",
     "nats sustained",
     "rabbitmq",
+    "etcd",
     "transfer",
     "failover",
     "restart",

@@ -10,6 +10,7 @@ mod checkout;
 mod checks;
 mod clients;
 mod comparison;
+mod etcd;
 mod everything;
 mod layering;
 mod leash;
@@ -60,7 +61,7 @@ cargo xtask <task>
   fix                   apply automatic fixes and rewrite the generated files
   sample --seed N       print 100 random sentences and names, to test whether readers understand them
   bench [what]          build, then run the load generator; arguments go to it
-  bench nats, bench rabbitmq, bench yjs [group…]
+  bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…]
                         build or install that system, then compare Conclave with it
   bench sustained [work] [--long]
                         send batches for minutes and report the longest call; `bench nats sustained` compares with NATS

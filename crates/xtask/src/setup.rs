@@ -25,6 +25,8 @@ pub enum Purpose {
     Faults,
     /// Packages for building Conclave and comparing it with RabbitMQ.
     RabbitMq,
+    /// Packages for building Conclave and comparing it with Debian's etcd.
+    Etcd,
 }
 
 impl Purpose {
@@ -33,7 +35,7 @@ impl Purpose {
         match other {
             Purpose::Trial => true,
             Purpose::Build => self != Purpose::Trial,
-            Purpose::Faults | Purpose::RabbitMq => self == other,
+            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd => self == other,
         }
     }
 }
@@ -55,7 +57,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 12] = [
+const NEEDS: [Need; 13] = [
     required(Purpose::Trial, "a C compiler", "gcc", || on_path("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || on_path("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -68,11 +70,15 @@ const NEEDS: [Need; 12] = [
     wanted(Purpose::Faults, "Prometheus", "prometheus", || on_path("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || on_path("chromium")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
+    required(Purpose::Etcd, "etcd", "etcd-server", || on_path("etcd")),
 ];
 
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 2] =
-    [("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"), ("prometheus", "prometheus")];
+const SERVICES: [(&str, &str); 3] = [
+    ("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"),
+    ("prometheus", "prometheus"),
+    ("etcd-server", "etcd"),
+];
 /// Policy script that dpkg consults before it starts a service. It is used here to deny all starts.
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 
