@@ -1,9 +1,9 @@
 //! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs` and `bench etcd`: installs the other system, then compares
 //! Conclave with it.
 //!
-//! RabbitMQ is a Debian package (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS has no
-//! current package, so Go builds the release pinned in `bench/compare/nats/go.mod`; the binary is kept next to the
-//! target directory. [`etcd`] chooses among three sources of etcd.
+//! RabbitMQ and etcd are Debian packages (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS
+//! has no current package, so Go builds the release pinned in `bench/compare/nats/go.mod`; the binary is kept next to
+//! the target directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -13,10 +13,12 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::packages::{self, YJS_SERVERS};
 use crate::setup::{self, Purpose};
-use crate::{ONE_WORKER, etcd, replace_process};
+use crate::{ONE_WORKER, replace_process};
 
 /// Folder of the `go.mod` that pins the NATS version, relative to the workspace root.
 const PIN: &str = "bench/compare/nats";
+/// Environment variable that names an etcd binary to use instead of the one on the path.
+const ETCD_VARIABLE: &str = "CONCLAVE_ETCD";
 const MODULE: &str = "github.com/nats-io/nats-server/v2";
 /// Go's standard install location, which is not always on `PATH`.
 const GO_INSTALLED: &str = "/usr/local/go/bin";
@@ -42,7 +44,8 @@ impl Peer {
             // These need no system packages beyond those for the build.
             Peer::Nats | Peer::Yjs => Purpose::Build,
             Peer::RabbitMq => Purpose::RabbitMq,
-            Peer::Etcd => etcd::Source::find().purpose(),
+            Peer::Etcd if std::env::var_os(ETCD_VARIABLE).is_some() => Purpose::Build,
+            Peer::Etcd => Purpose::Etcd,
         }
     }
 
@@ -62,12 +65,20 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         Peer::Nats => Some(("CONCLAVE_NATS_SERVER", nats_server(cargo)?)),
         Peer::RabbitMq => None,
         Peer::Yjs => Some((YJS_SERVERS.variable, yjs_servers(cargo)?)),
-        Peer::Etcd => Some((etcd::VARIABLE, etcd::Source::find().binary(&cargo.tools())?)),
+        Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
     };
     let product = cargo.build_conclave_binary()?;
     let mut command = Command::new(cargo.build_comparison()?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
     replace_process(command)
+}
+
+fn etcd_server() -> Result<PathBuf> {
+    match std::env::var_os(ETCD_VARIABLE).map(PathBuf::from) {
+        Some(path) if path.is_file() => Ok(std::path::absolute(path)?),
+        Some(path) => bail!("{ETCD_VARIABLE} is `{}`, which is no file; name a binary `etcd`", path.display()),
+        None => setup::find("etcd", &[]).context("there is no `etcd` on the path"),
+    }
 }
 
 fn yjs_servers(cargo: &Cargo) -> Result<PathBuf> {

@@ -10,7 +10,6 @@ mod checkout;
 mod checks;
 mod clients;
 mod comparison;
-mod etcd;
 mod everything;
 mod layering;
 mod leash;
