@@ -15,6 +15,7 @@ use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::room_service_client::RoomServiceClient;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::session_service_client::SessionServiceClient;
+use conclave_proto::v1::state_service_client::StateServiceClient;
 use conclave_proto::v1::{self, ErrorReason, Hello, Welcome};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -100,6 +101,10 @@ impl Caller {
 
     pub fn queues(&self) -> QueueServiceClient<Channel> {
         QueueServiceClient::new(self.channel.clone())
+    }
+
+    pub fn state(&self) -> StateServiceClient<Channel> {
+        StateServiceClient::new(self.channel.clone())
     }
 
     pub fn consumers(&self) -> ConsumerServiceClient<Channel> {

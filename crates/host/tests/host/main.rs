@@ -21,5 +21,6 @@ mod restarts;
 mod rooms;
 mod routing;
 mod sessions;
+mod state;
 mod time;
 mod windows;

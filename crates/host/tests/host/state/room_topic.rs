@@ -1,0 +1,70 @@
+//! Tests the topic `TOPIC_STATE` of `WatchRoom`.
+
+use conclave_proto::v1::entry_change::Kind::Written;
+use conclave_proto::v1::{self, Topic};
+
+use super::watcher::Watcher;
+use super::{LAB, caller_limited_to, keep_only_changes, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+use crate::calls::Caller;
+
+async fn post_message(ada: &Caller) -> u64 {
+    let message = Some(v1::NewMessage { r#type: "chat".into(), ..Default::default() });
+    let request = v1::PostMessageRequest { parent: LAB.into(), message, ..Default::default() };
+    ada.messaging().post_message(ada.request(request)).await.unwrap().into_inner().revision
+}
+
+/// Alternates between writing an entry and posting a message, and returns the four revisions.
+async fn write_and_post_twice(ada: &Caller) -> [u64; 4] {
+    [
+        write(ada, "phase", "lobby").await,
+        post_message(ada).await,
+        write(ada, "phase", "play").await,
+        post_message(ada).await,
+    ]
+}
+
+#[tokio::test]
+async fn stored_and_live_changes_are_merged_with_messages_in_revision_order() {
+    let (_cluster, ada) = with_lab().await;
+    let stored = write_and_post_twice(&ada).await;
+    let mut both = Watcher::open_room(&ada, &[Topic::State, Topic::Messages], 0).await;
+    let mut only_messages = Watcher::open_room(&ada, &[Topic::Messages], 0).await;
+    assert_eq!(revisions_of(&both.events(4).await), stored);
+    assert_eq!(revisions_of(&only_messages.events(2).await), [stored[1], stored[3]]);
+    assert_eq!([both.live().await, only_messages.live().await], [stored[3]; 2]);
+
+    let live = write_and_post_twice(&ada).await;
+    assert_eq!(revisions_of(&both.events(4).await), live);
+    assert_eq!(revisions_of(&only_messages.events(2).await), [live[1], live[3]]);
+}
+
+#[tokio::test]
+async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
+    let (cluster, ada) = with_lab().await;
+    let bob = caller_limited_to(&cluster, &["phase"], &["config/*"]).await;
+    let keys = ["secret", "config/theme", "phase/next", "phase"];
+    let allowed = [(Written, "config/theme"), (Written, "phase")];
+    write_each(&ada, keys, "stored").await;
+    // A watch that names no topic gets all topics that the token allows.
+    let mut watchers = [Watcher::open_room(&bob, &[Topic::State], 0).await, Watcher::open_room(&bob, &[], 0).await];
+    for watcher in &mut watchers {
+        assert_eq!(kinds_and_keys_of(&watcher.events(2).await), allowed);
+        watcher.live().await;
+    }
+    write_each(&ada, keys, "live").await;
+    for watcher in &mut watchers {
+        assert_eq!(kinds_and_keys_of(&watcher.events(2).await), allowed);
+    }
+}
+
+#[tokio::test]
+async fn room_watch_from_before_the_kept_changes_gets_a_gap_and_then_the_kept_changes() {
+    let (_cluster, ada) = with_lab().await;
+    keep_only_changes(&ada, 2).await;
+    let revisions = write_each(&ada, ["phase"; 5], "value").await;
+    let mut watcher = Watcher::open_room(&ada, &[Topic::State], revisions[0]).await;
+    let gap = watcher.gap().await;
+    assert_eq!((gap.from_revision, gap.to_revision), (revisions[0], revisions[2]));
+    assert_eq!(revisions_of(&watcher.events(2).await), revisions[3..]);
+    assert_eq!(watcher.live().await, revisions[4]);
+}

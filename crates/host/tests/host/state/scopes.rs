@@ -1,0 +1,73 @@
+//! Tests tokens whose scope `state` covers only some keys.
+
+use conclave_proto::methods::Framed;
+use conclave_proto::v1::{self, ErrorReason};
+use tonic::Status;
+
+use super::requests::{
+    add, delete, describe, get, get_for_update, history, history_of_key, list, put, put_if, request_progress,
+    unchanged, update_limits, watch, watch_key,
+};
+use super::watcher::Watcher;
+use super::{StateRequest, assert_refused, caller_limited_to, keys_of, send_frame, with_lab, write};
+
+/// Asserts that a call failed because the token does not cover the keys in this field.
+#[track_caller]
+fn assert_denied<T>(result: Result<T, Status>, field: &str) {
+    assert_refused(result, ErrorReason::ScopeMissing, "field", field);
+}
+
+#[tokio::test]
+async fn read_only_prefix_allows_every_read_and_no_write() {
+    let (cluster, ada) = with_lab().await;
+    let revision = write(&ada, "config/size", "1").await;
+    let bob = caller_limited_to(&cluster, &[], &["config/*"]).await;
+    assert_denied(put("config/size", "2").send(&bob).await, "name");
+    assert_denied(add("config/size", 1).send(&bob).await, "name");
+    assert_denied(delete("config/size").send(&bob).await, "name");
+    assert_denied(get_for_update("config/size").send(&bob).await, "name");
+    let mut session = bob.begin("lab").await.unwrap();
+    session.ask(1, put("config/size", "2").into_body());
+    assert_eq!(session.refused(1).await, ErrorReason::ScopeMissing);
+
+    assert_eq!(send_frame(&mut session, 2, get("config/size")).await.entry.unwrap().value, "1");
+    assert_eq!(keys_of(&list("config/").send(&bob).await.unwrap().entries), ["config/size"]);
+    assert_eq!(history("config/s").send(&bob).await.unwrap().events.len(), 1);
+    assert_eq!(Watcher::open_live(&bob, watch("config/", 0)).await.cursor, revision);
+    assert_eq!(request_progress().send(&bob).await.unwrap().revision, revision);
+    assert_eq!(describe().send(&bob).await.unwrap().entry_count, 1);
+}
+
+#[tokio::test]
+async fn writable_prefix_allows_no_key_or_prefix_outside_it() {
+    let (cluster, _) = with_lab().await;
+    let bob = caller_limited_to(&cluster, &["locks/*"], &[]).await;
+    let revision = write(&bob, "locks/a", "bob").await;
+    put_if("locks/b", "bob", unchanged("locks/", revision)).send(&bob).await.unwrap();
+    assert_denied(put("locks", "bob").send(&bob).await, "name");
+    assert_denied(get("phase").send(&bob).await, "name");
+    for wider in ["", "locks"] {
+        assert_denied(list(wider).send(&bob).await, "prefix");
+        assert_denied(history(wider).send(&bob).await, "prefix");
+        assert_denied(Watcher::open(&bob, watch(wider, 0)).await, "prefix");
+        let conditional = put_if("locks/c", "bob", unchanged(wider, revision));
+        assert_denied(conditional.send(&bob).await, "condition.unchanged.prefix");
+    }
+    let raise = update_limits(v1::StateLimits { max_entries: 1_000_000, ..Default::default() });
+    assert_refused(raise.send(&bob).await, ErrorReason::ScopeMissing, "needs", "rooms.write");
+}
+
+#[tokio::test]
+async fn exact_key_allows_that_key_but_not_the_prefix_of_the_same_text() {
+    let (cluster, _) = with_lab().await;
+    let bob = caller_limited_to(&cluster, &["phase"], &[]).await;
+    let revision = write(&bob, "phase", "lobby").await;
+    assert_eq!(history_of_key("phase").send(&bob).await.unwrap().events.len(), 1);
+    assert_eq!(Watcher::open_live(&bob, watch_key("phase", 0)).await.cursor, revision);
+
+    assert_denied(put("phase/next", "play").send(&bob).await, "name");
+    assert_denied(list("phase").send(&bob).await, "prefix");
+    assert_denied(Watcher::open(&bob, watch("phase", 0)).await, "prefix");
+    assert_denied(Watcher::open(&bob, watch_key("phase/next", 0)).await, "key");
+    assert_denied(history_of_key("phase/next").send(&bob).await, "key");
+}

@@ -1,0 +1,102 @@
+//! Tests watches that start with a snapshot, or that get one because they lack changes.
+
+use conclave_proto::v1::entry_change::Kind::{Deleted, Written};
+use conclave_proto::v1::watch_entries_response::Body;
+
+use super::requests::{delete, watch, watch_key};
+use super::watcher::Watcher;
+use super::{StateRequest, keep_only_changes, keys_of, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+
+/// Number and size of values that together exceed the host's buffer of recent events plus all transport buffers.
+const MANY: usize = 200;
+const VALUE_BYTES: usize = 64 << 10;
+
+#[tokio::test]
+async fn watch_of_a_key_starts_with_a_snapshot_that_lacks_longer_keys() {
+    let (_cluster, ada) = with_lab().await;
+    let revisions = write_each(&ada, ["phase", "phase/next"], "value").await;
+    for (key, expected) in [("phase", vec!["phase"]), ("absent", vec![])] {
+        let mut watcher = Watcher::open(&ada, watch_key(key, 0)).await.unwrap();
+        let (revision, entries) = watcher.snapshot().await;
+        assert_eq!((revision, keys_of(&entries)), (revisions[1], expected));
+        assert_eq!(watcher.live().await, revision);
+    }
+}
+
+#[tokio::test]
+async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_follow_it() {
+    let (cluster, ada) = with_lab().await;
+    let keys: Vec<String> = (0..MANY).map(|number| format!("files/{number:03}")).collect();
+    let revisions = write_each(&ada, &keys, vec![b'v'; VALUE_BYTES]).await;
+    let bob = cluster.caller_at_leader("lab", "bob").await;
+    let mut watcher = Watcher::open(&bob, watch("files/", 0)).await.unwrap();
+    let (revision, first) = watcher.snapshot_part().await;
+    assert_eq!((revision, first.more, watcher.cursor), (revisions[MANY - 1], true, 0));
+
+    // The host cannot have read the last keys yet, because the watcher has stopped reading.
+    write(&ada, "files/199", "replaced").await;
+    delete("files/198").send(&ada).await.unwrap();
+    let last_write = write(&ada, "files/200", "created").await;
+
+    let entries = watcher.complete_snapshot(revision, first).await;
+    assert_eq!(keys_of(&entries), keys);
+    assert_eq!(entries.iter().map(|entry| entry.revision).collect::<Vec<_>>(), revisions);
+    let changes = watcher.events(3).await;
+    assert_eq!(kinds_and_keys_of(&changes), [(Written, "files/199"), (Deleted, "files/198"), (Written, "files/200")]);
+    assert_eq!(watcher.live().await, last_write);
+}
+
+#[tokio::test]
+async fn watch_from_before_the_kept_changes_gets_a_gap_and_a_snapshot_even_if_resumed_between_parts() {
+    let (_cluster, ada) = with_lab().await;
+    keep_only_changes(&ada, 2).await;
+    let keys = ["a", "b", "c", "d", "e"];
+    let revisions = write_each(&ada, keys, vec![b'v'; VALUE_BYTES]).await;
+    let mut interrupted = Watcher::open(&ada, watch("", revisions[1])).await.unwrap();
+    interrupted.gap().await;
+    assert!(interrupted.snapshot_part().await.1.more);
+    assert_eq!(interrupted.cursor, revisions[1]);
+
+    let mut resumed = Watcher::open(&ada, watch("", interrupted.cursor)).await.unwrap();
+    let gap = resumed.gap().await;
+    assert_eq!((gap.from_revision, gap.to_revision), (revisions[1], revisions[4]));
+    assert_eq!(keys_of(&resumed.snapshot().await.1), keys);
+    assert_eq!(resumed.live().await, revisions[4]);
+
+    let mut just_in_time = Watcher::open(&ada, watch("", revisions[2])).await.unwrap();
+    assert_eq!(revisions_of(&just_in_time.events(2).await), revisions[3..]);
+}
+
+#[tokio::test]
+async fn slow_watcher_gets_every_change_once_without_a_snapshot_while_the_room_keeps_them() {
+    let (cluster, ada) = with_lab().await;
+    let bob = cluster.caller_at_leader("lab", "bob").await;
+    let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
+    let revisions = write_each(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
+    assert_eq!(revisions_of(&slow.events(MANY).await), revisions);
+    let live = write(&ada, "image", "small").await;
+    assert_eq!(revisions_of(&slow.batch().await), [live]);
+}
+
+#[tokio::test]
+async fn slow_watcher_gets_a_gap_and_a_snapshot_once_its_next_change_is_no_longer_kept() {
+    let (cluster, ada) = with_lab().await;
+    keep_only_changes(&ada, 2).await;
+    let bob = cluster.caller_at_leader("lab", "bob").await;
+    let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
+    let revisions = write_each(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
+
+    let mut received = Vec::new();
+    let gap = loop {
+        match slow.next().await.unwrap() {
+            Body::EventBatch(batch) => received.extend(revisions_of(&batch.events().unwrap())),
+            Body::Gap(gap) => break gap,
+            Body::Live(live) => panic!("{live:?}"),
+        }
+    };
+    assert_eq!(received, revisions[..received.len()]);
+    assert_eq!((gap.from_revision + 1, gap.to_revision), (revisions[received.len()], revisions[MANY - 1]));
+    assert_eq!(slow.snapshot().await.1[0].revision, revisions[MANY - 1]);
+    let live = write(&ada, "image", "small").await;
+    assert_eq!(revisions_of(&slow.batch().await), [live]);
+}

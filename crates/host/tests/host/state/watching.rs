@@ -1,0 +1,108 @@
+//! Tests the changes, cursors and progress events that a watcher of entries gets.
+
+use conclave_proto::methods::Framed;
+use conclave_proto::v1::client_frame::Body as Asked;
+use conclave_proto::v1::entry_change::Kind::{Deleted, Written};
+use conclave_proto::v1::event::Kind;
+use conclave_proto::v1::server_frame::Body;
+use conclave_proto::v1::{self, ErrorReason};
+use futures::stream::{self, StreamExt};
+
+use super::requests::{add, delete, history, put, request_progress, watch};
+use super::watcher::Watcher;
+use super::{LAB, StateRequest, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+use crate::calls::{Stream, refusal};
+
+#[tokio::test]
+async fn watch_from_a_revision_gets_the_stored_and_then_the_live_changes_of_its_prefix() {
+    let (_cluster, ada) = with_lab().await;
+    let stored = write_each(&ada, ["tasks/a", "tasks/b", "phase"], "open").await;
+    let mut watcher = Watcher::open(&ada, watch("tasks/", stored[0])).await.unwrap();
+    let mut events = watcher.events(1).await;
+    assert_eq!(watcher.live().await, stored[2]);
+
+    write(&ada, "phase", "play").await;
+    add("tasks/count", 1).send(&ada).await.unwrap();
+    let deleted = delete("tasks/a").send(&ada).await.unwrap().revision;
+    events.extend(watcher.events(2).await);
+    assert_eq!(kinds_and_keys_of(&events), [(Written, "tasks/b"), (Written, "tasks/count"), (Deleted, "tasks/a")]);
+    assert_eq!(watcher.cursor, deleted);
+    assert_eq!(events, history("tasks/").send(&ada).await.unwrap().events[1..], "live and stored events differ");
+}
+
+#[tokio::test]
+async fn cursor_of_a_quiet_prefix_advances_while_other_keys_change() {
+    // A watcher's cursor may lag by 1,024 revisions.
+    const OTHER_WRITES: u64 = 1_024;
+    let (_cluster, ada) = with_lab().await;
+    let mut watcher = Watcher::open_live(&ada, watch("quiet/", 0)).await;
+    let start = watcher.cursor;
+    stream::iter(0..OTHER_WRITES).map(|_| write(&ada, "busy", "value")).buffer_unordered(64).count().await;
+    assert_eq!(watcher.batch().await, []);
+    assert_eq!(watcher.cursor, start + OTHER_WRITES);
+}
+
+#[tokio::test]
+async fn progress_reaches_only_the_watchers_that_asked_for_it() {
+    let (_cluster, ada) = with_lab().await;
+    let mut asking = Watcher::open_live(&ada, v1::WatchEntriesRequest { progress: true, ..watch("quiet/", 0) }).await;
+    let mut not_asking = Watcher::open_live(&ada, watch("quiet/", 0)).await;
+    let revision = write(&ada, "busy", "value").await;
+    assert_eq!(request_progress().send(&ada).await.unwrap().revision, revision);
+    let progress = v1::Event { revision, kind: Some(Kind::Progress(v1::Progress {})), ..Default::default() };
+    assert_eq!(asking.batch().await, [progress]);
+    assert_eq!(asking.cursor, revision);
+
+    write(&ada, "quiet/key", "value").await;
+    for watcher in [&mut asking, &mut not_asking] {
+        assert_eq!(kinds_and_keys_of(&watcher.batch().await), [(Written, "quiet/key")]);
+    }
+}
+
+#[tokio::test]
+async fn watch_ends_when_its_room_is_deleted() {
+    let (_cluster, ada) = with_lab().await;
+    write(&ada, "phase", "lobby").await;
+    let mut watcher = Watcher::open_live(&ada, watch("", 0)).await;
+    ada.delete_room("lab").await.unwrap();
+    assert_eq!(refusal(watcher.next().await), ErrorReason::RoomNotFound);
+
+    ada.create_room("lab").await.unwrap();
+    assert_eq!(Watcher::open(&ada, watch("", 0)).await.unwrap().snapshot().await.1, []);
+}
+
+#[tokio::test]
+async fn subscribed_session_gets_its_own_change_and_its_progress_before_the_replies() {
+    let (_cluster, ada) = with_lab().await;
+    let mut session = ada.begin("lab").await.unwrap();
+    let subscribe = v1::Subscribe {
+        resource: format!("{LAB}/state"),
+        prefix: "tasks/".into(),
+        progress: true,
+        ..Default::default()
+    };
+    session.ask_for_subscription(1, 1, Asked::Subscribe(subscribe));
+    assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
+    assert!(matches!(next_events(&mut session).await[0].kind, Some(Kind::EntrySnapshot(_))));
+    assert!(matches!(session.reply(0).await, Body::Live(_)));
+
+    session.ask(2, put("tasks/a", "open").into_body());
+    let events = next_events(&mut session).await;
+    assert_eq!(kinds_and_keys_of(&events), [(Written, "tasks/a")]);
+    let response = v1::PutEntryRequest::response_of(session.reply(2).await).unwrap();
+    assert_eq!(revisions_of(&events), [response.revision]);
+
+    let revision = write(&ada, "phase", "play").await;
+    session.ask(3, request_progress().into_body());
+    let events = next_events(&mut session).await;
+    assert_eq!((revisions_of(&events), &events[0].kind), (vec![revision], &Some(Kind::Progress(v1::Progress {}))));
+    assert!(matches!(session.reply(3).await, Body::RequestProgress(_)));
+}
+
+/// Returns the events of the session's next frame, which must be a batch.
+async fn next_events(session: &mut Stream) -> Vec<v1::Event> {
+    match session.reply(0).await {
+        Body::EventBatch(batch) => batch.events().unwrap(),
+        other => panic!("expected events, got {other:?}"),
+    }
+}
