@@ -1,6 +1,7 @@
 //! Invalid calls with one mistake each: unary calls, and calls that open a stream.
 
 pub mod documents;
+mod from_frame;
 mod limits;
 pub mod messages;
 pub mod participants;
@@ -8,6 +9,8 @@ pub mod queues;
 mod rights;
 pub mod scopes;
 mod shape;
+pub mod state;
+pub mod state_scopes;
 mod versions;
 
 use anyhow::{Result, bail};
@@ -106,6 +109,8 @@ pub fn table(place: &Fixture) -> Vec<Call> {
     all.extend(participants::attachings());
     all.extend(participants::others());
     all.extend(queues::table());
+    all.extend(state::table());
+    all.extend(state_scopes::table(place));
     all.extend(scopes::matrix(place));
     all.extend(scopes::queues(place));
     all.extend(scopes::edits(place));

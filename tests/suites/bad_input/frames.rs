@@ -2,6 +2,7 @@
 
 mod live;
 mod queues;
+mod state;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -93,6 +94,9 @@ pub fn table(place: &Fixture) -> Vec<Case> {
     all.extend(queues::requests(place));
     all.extend(queues::subscriptions(place));
     all.extend(queues::scopes(place));
+    all.extend(state::requests(place));
+    all.extend(state::subscriptions(place));
+    all.extend(state::scopes(place));
     all
 }
 

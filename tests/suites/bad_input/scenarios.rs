@@ -4,6 +4,7 @@ mod never_reads;
 mod poison;
 mod presence;
 mod room_limits;
+mod state;
 mod subscriptions;
 mod tampering;
 
@@ -41,6 +42,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     all.extend(presence::all(place));
     all.extend(subscriptions::all(place));
     all.extend(room_limits::all(place));
+    all.extend(state::all(place));
     all.extend(never_reads::all(place));
     all
 }

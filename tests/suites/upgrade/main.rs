@@ -4,6 +4,7 @@
 
 mod every_method;
 mod mixed;
+mod state;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -83,7 +84,7 @@ fn run_on_mixed_versions(name: &str, old: usize, test: impl AsyncFnOnce(&mut Sit
 async fn upgrade(site: &mut Site) -> Result<()> {
     let seed = seed_of_run("upgrade");
     let client = site.cluster().client_with_room("writer", "before").await?;
-    let workload = Workload::start(vec![client], Load::new(ROOMS, seed)).await?;
+    let workload = Workload::start(vec![client.clone()], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {
         site.wait_until_replicated(REPLICATED_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
         ensure!(level(site).await? == FeatureLevel::FIRST, "some hosts are old, and what they do not know is in use");
@@ -97,6 +98,7 @@ async fn upgrade(site: &mut Site) -> Result<()> {
         Ok(())
     })
     .await?;
+    state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
     tokio::time::sleep(MIXED_FOR).await;
     let history = workload.finish().await?;
     let verdict = verify_history(&history, &Demand::new(HOSTS as u64 * OPERATIONS_A_STEP));

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use conclave_client::{Client, ClientError, Session};
+use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest};
 use conclave_proto::methods::Call;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_tests::cluster::Cluster;
@@ -34,14 +34,16 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
         }
         let room = room_led_by(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
-        let refusals =
-            [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
+        let mut refusals = call_new_methods(&new_client, &room).await;
+        refusals.extend(open_new_streams(&new_client, &room).await);
+        refusals.extend(send_new_frames(&new_client, &room).await?);
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // Send the new kinds of frames through an old gateway too, which forwards them. A new host must refuse them,
         // but in this case its error does not list the old hosts.
         if leader >= old {
             send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
+            check(subscribe_to_state(&old_client, &room).await?, "")?;
         }
     }
     // Check that every follower, old or new, has applied all entries, and that none has stopped.
@@ -91,6 +93,7 @@ fn request_if_new<R: Call>(room: &str) -> Option<R> {
     let resource = match R::METHOD.path {
         path if path.contains("QueueService") => format!("{room}/queues/jobs"),
         path if path.contains("DocumentService") => format!("{room}/documents/notes"),
+        path if path.contains("StateService") && path.ends_with("Entry") => format!("{room}/state/game/phase"),
         _ => room.to_owned(),
     };
     let mut bytes = Vec::new();
@@ -111,6 +114,31 @@ macro_rules! calls {
 }
 
 conclave_proto::for_each_unary!(calls);
+
+macro_rules! streams {
+    ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
+        async fn open_new_streams(client: &Client, room: &str) -> Vec<Refusal> {
+            let mut refusals = Vec::new();
+            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+                refusals.push(open_stream(client, request).await);
+            })*
+            refusals
+        }
+    };
+}
+
+conclave_proto::for_each_stream!(streams);
+
+async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
+    (R::METHOD.name, EventStream::open(client, request).await.err())
+}
+
+/// Subscribes to a room's state in a session. A host refuses this in the same way as `WatchEntries`.
+async fn subscribe_to_state(client: &Client, room: &str) -> Result<Refusal> {
+    let session = Session::open(client, room).await?;
+    let subscribe = v1::Subscribe { resource: format!("{room}/state"), ..Default::default() };
+    Ok((v1::WatchEntriesRequest::METHOD.name, session.subscribe(subscribe).await.err()))
+}
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {

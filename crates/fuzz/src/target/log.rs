@@ -1,12 +1,12 @@
 //! Fuzzes log entry decoding. Any bytes must either fail to decode, or give commands that survive a round trip.
 
 use bytes::Bytes;
-use conclave_room::operation::{DeleteRoom, PushUpdate, SendItems, UpdateRoom};
-use conclave_room::{Command, ItemOptions, Operation, Origin, SessionFrame};
+use conclave_room::operation::{AddToEntry, DeleteEntry, DeleteRoom, PushUpdate, PutEntry, SendItems, UpdateRoom};
+use conclave_room::{Command, EntryCondition, EntryWrite, ItemOptions, Operation, Origin, SessionFrame};
 use conclave_room_wire::log::{decode_batch, encode_batch};
 use conclave_types::limits::SLOTS;
 use conclave_types::{
-    AddedClocks, AttachmentNumber, RequiredClock, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,
+    AddedClocks, AttachmentNumber, RequiredClock, Revision, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,
     UpdateClocks, YjsClient,
 };
 
@@ -73,7 +73,7 @@ fn origin(random: &mut Random) -> Origin {
 
 fn operation(random: &mut Random) -> Operation {
     let room = room(random);
-    match random.below(4) {
+    match random.below(5) {
         0 => Operation::PushUpdate(PushUpdate {
             room,
             path: "notes/day".parse().expect("a path"),
@@ -101,6 +101,32 @@ fn operation(random: &mut Random) -> Operation {
             retention: None,
             expected_etag: random.once_in(2).then_some(300),
         }),
+        3 => entry_operation(random, room),
         _ => Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }),
+    }
+}
+
+fn entry_operation(random: &mut Random, room: RoomUid) -> Operation {
+    let revision = Revision(random.below(1_000) as u64);
+    let condition = match random.below(5) {
+        0 => None,
+        1 => Some(EntryCondition::Absent),
+        2 => Some(EntryCondition::Present),
+        3 => Some(EntryCondition::Revision(revision)),
+        _ => Some(EntryCondition::Unchanged { prefix: "game/".parse().expect("a prefix"), since: revision }),
+    };
+    let write = EntryWrite {
+        room,
+        key: "game/phase".parse().expect("a key"),
+        writer: "ada".parse().expect("a name"),
+        condition,
+        return_previous: random.once_in(2),
+    };
+    let ttl_ms = random.once_in(2).then_some(30_000);
+    let headers = [("key".to_owned(), "value".to_owned())].into();
+    match random.below(3) {
+        0 => PutEntry { write, value: Bytes::from_static(b"lobby"), headers, ttl_ms }.into(),
+        1 => AddToEntry { write, delta: random.number().cast_signed(), ttl_ms }.into(),
+        _ => DeleteEntry { write }.into(),
     }
 }

@@ -11,10 +11,10 @@ use conclave_proto::v1::{
     UpdateQueueRequest,
 };
 use conclave_types::limits::MAX_BATCH_ITEMS;
-use prost::Message;
 use prost_types::{Duration, Timestamp};
 use tonic::Code;
 
+use super::from_frame::unary;
 use super::{Call, ack, bytes, call, receive, send};
 use crate::expected::{Expected, bad_name, invalid, needs, refused, too_large};
 use crate::place::{QUEUE, ROOM};
@@ -29,30 +29,6 @@ const DAY: i64 = 24 * 60 * 60;
 
 /// An invalid request that gets the same error as a unary call and as a session frame.
 pub type Mistake = (&'static str, Body, Expected);
-
-/// Converts a frame body to the matching unary method and its encoded request.
-fn unary(body: Body) -> (&'static str, Bytes) {
-    fn of(method: &'static str, request: impl Message) -> (&'static str, Bytes) {
-        (method, request.encode_to_vec().into())
-    }
-    match body {
-        Body::SendItems(request) => of("QueueService/SendItems", request),
-        Body::ReceiveItems(request) => of("QueueService/ReceiveItems", request),
-        Body::AckDeliveries(request) => of("QueueService/AckDeliveries", request),
-        Body::NackDeliveries(request) => of("QueueService/NackDeliveries", request),
-        Body::ExtendLeases(request) => of("QueueService/ExtendLeases", request),
-        Body::CreateQueue(request) => of("QueueService/CreateQueue", request),
-        Body::UpdateQueue(request) => of("QueueService/UpdateQueue", request),
-        Body::DeleteQueue(request) => of("QueueService/DeleteQueue", request),
-        Body::CancelItems(request) => of("QueueService/CancelItems", request),
-        Body::MoveItems(request) => of("QueueService/MoveItems", request),
-        Body::PurgeItems(request) => of("QueueService/PurgeItems", request),
-        Body::ListItems(request) => of("QueueService/ListItems", request),
-        Body::GetItem(request) => of("QueueService/GetItem", request),
-        Body::GetQueueStats(request) => of("QueueService/GetQueueStats", request),
-        other => panic!("not of queues: {other:?}"),
-    }
-}
 
 pub fn table() -> Vec<Call> {
     let call_of = |(name, body, expected)| {

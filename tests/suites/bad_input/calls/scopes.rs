@@ -16,6 +16,7 @@ use super::messages::{
 };
 use super::participants::{self, ATTACH, DETACH, LIST_PARTICIPANTS, WATCH_PARTICIPANTS};
 use super::queues::{CONSUME, call_expecting_missing_scope, consume, gated as gated_queues, move_without_send_scope};
+use super::state::{self, WATCH_ENTRIES};
 use super::{As, Call, call};
 use crate::expected::{needs, no_document};
 use crate::place::{DOCUMENT, Fixture, QUEUE, ROOM};
@@ -31,6 +32,7 @@ pub fn everything() -> Rights {
         queues: QueueRights { send: Queues::All, receive: Queues::All, list: true },
         messaging: MessagingRights { broadcast: true, list: true, send: true, read: true },
         sync: PathRights::All,
+        state: PathRights::All,
     }
 }
 
@@ -39,6 +41,8 @@ pub fn without(scope: &str) -> Rights {
     let mut rights = everything();
     match scope {
         "sync" => rights.sync = PathRights::None,
+        "state" => rights.state = PathRights::None,
+        "rooms.write" => rights.rooms.write = false,
         "messaging.broadcast" => rights.messaging.broadcast = false,
         "messaging.list" => rights.messaging.list = false,
         "messaging.send" => rights.messaging.send = false,
@@ -99,6 +103,7 @@ fn gated() -> Vec<(&'static str, Make)> {
         row("messaging.read", "watch messages without the scope", WATCH, topic(Topic::Messages)),
         row("queues.list", "watch queues without the scope", WATCH, topic(Topic::Queues)),
         row("messaging.list", "watch who is there without the scope", WATCH, topic(Topic::Participants)),
+        row("state", "watch the topic of state without the scope", WATCH, topic(Topic::State)),
     ]
 }
 
@@ -193,6 +198,8 @@ pub fn strangers(place: &Fixture) -> Vec<Call> {
         call("detach with a token of another room", DETACH, detach, this_room()),
         call("list who is in another room", LIST_PARTICIPANTS, participants::list(ROOM), this_room()),
         call("watch who is in another room", WATCH_PARTICIPANTS, participants::watch(ROOM), this_room()),
+        state::as_call(state::mistake("put with a token of another room", state::put(ROOM, "key", ""), this_room())),
+        call("watch entries with a token of another room", WATCH_ENTRIES, state::watch(ROOM, "", ""), this_room()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))
     .into()

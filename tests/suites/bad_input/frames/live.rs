@@ -237,6 +237,7 @@ pub fn scopes(place: &Fixture) -> Vec<Case> {
     let send = lacking("messaging.send", without("messaging.send"));
     let read = lacking("messaging.read", without("messaging.read"));
     let queues = lacking("queues.list", without("queues.list"));
+    let state = lacking("state", without("state"));
     let reading = || {
         let mut rights = rights_for_a_few_paths();
         rights.rooms.read = true;
@@ -263,6 +264,7 @@ pub fn scopes(place: &Fixture) -> Vec<Case> {
         list_who("follow who is there without the scope", subscribe("rooms/here/participants", &[])),
         list_who("watch who is there without the scope", subscribe(ROOM, &[Topic::Messages, Topic::Participants])),
         queues("watch queues without the scope", subscribe(ROOM, &[Topic::Queues])),
+        state("watch the topic of state without the scope", subscribe(ROOM, &[Topic::State])),
         read_only("a push to a path that is read-only", frame(1, Body::PushUpdate(push(note, letter())))),
         read_only(
             "a renaming to a path that is read-only",
