@@ -9,9 +9,13 @@
 //!
 //! The cursor moves to a snapshot's revision only with its last part. A watcher that resumes in the middle of a
 //! snapshot therefore gets a new one.
+//!
+//! While a snapshot is sent, the feed buffers the new changes of the selected keys. Otherwise, in a busy room, storage
+//! could have dropped those changes by the end of every long snapshot, and the watcher would never become live.
 
 mod snapshot;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -34,6 +38,8 @@ use snapshot::Snapshot;
 /// Number of revisions by which the watcher's cursor may lag while only other keys change. Beyond it the watcher gets
 /// an empty batch with a new cursor, so that it can still resume without a snapshot after a failover.
 const MAX_CURSOR_LAG: u64 = 1_024;
+/// Maximum size of the changes that are buffered during a snapshot. Beyond it, they are read from storage afterwards.
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
 pub struct StateFeed {
     at: FeedContext,
@@ -52,9 +58,29 @@ pub struct StateFeed {
 
 enum Phase {
     NeedsSnapshot,
-    Snapshot(Snapshot),
+    /// The buffer is `None` once it lacks a change.
+    Snapshot(Snapshot, Option<Buffer>),
+    BufferedChanges(Buffer),
     StoredChanges,
     LiveChanges,
+}
+
+/// The selected changes that were published after a snapshot's revision.
+#[derive(Default)]
+struct Buffer {
+    events: VecDeque<Arc<PublishedEvent>>,
+    bytes: usize,
+    /// The buffer has all selected changes up to this revision.
+    read_to: Revision,
+}
+
+/// The result of one read from the hub.
+enum Published {
+    Nothing,
+    /// The selected changes, and the highest revision of any event that was read.
+    Changes(Vec<Arc<PublishedEvent>>, Revision),
+    /// The hub dropped events before the feed read them.
+    Missed,
 }
 
 impl StateFeed {
@@ -88,17 +114,33 @@ impl StateFeed {
 
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         loop {
+            self.buffer_changes_during_snapshot()?;
             let element = match &mut self.phase {
                 Phase::NeedsSnapshot => self.begin_snapshot()?,
-                Phase::Snapshot(snapshot) => match snapshot.next_part(&self.at, &self.selector)? {
+                Phase::Snapshot(snapshot, buffer) => match snapshot.next_part(&self.at, &self.selector)? {
                     Some(part) => {
                         if snapshot.is_complete() {
-                            (self.cursor, self.phase) = (snapshot.revision(), Phase::StoredChanges);
+                            self.cursor = snapshot.revision();
+                            self.phase = buffer.take().map_or(Phase::StoredChanges, Phase::BufferedChanges);
                         }
                         Some(Element::events(self.cursor, part))
                     }
                     None => self.begin_snapshot()?,
                 },
+                Phase::BufferedChanges(buffer) => {
+                    let mut batch = EventBatch::default();
+                    while batch.len() < ELEMENT_BYTES
+                        && let Some(event) = buffer.events.pop_front()
+                    {
+                        batch.push(&event.event);
+                        self.cursor = event.revision;
+                    }
+                    if buffer.events.is_empty() {
+                        self.cursor = self.cursor.max(buffer.read_to);
+                        self.phase = Phase::LiveChanges;
+                    }
+                    self.element_of(batch)
+                }
                 Phase::StoredChanges => self.next_stored_changes()?,
                 Phase::LiveChanges if !self.has_sent_live => {
                     self.has_sent_live = true;
@@ -108,9 +150,18 @@ impl StateFeed {
                     self.owes_progress = false;
                     Some(Element::events(self.cursor, EventBatch::of(&[progress(self.cursor)])))
                 }
-                Phase::LiveChanges => match self.take_live_changes()? {
-                    Some(batch) => self.element_of(batch),
-                    None => return Ok(None),
+                Phase::LiveChanges => match self.read_hub(self.cursor)? {
+                    Published::Nothing => return Ok(None),
+                    Published::Changes(events, read_to) => {
+                        self.cursor = read_to;
+                        let mut batch = EventBatch::default();
+                        events.iter().for_each(|event| batch.push(&event.event));
+                        self.element_of(batch)
+                    }
+                    Published::Missed => {
+                        self.phase = Phase::StoredChanges;
+                        None
+                    }
                 },
             };
             if element.is_some() {
@@ -122,9 +173,11 @@ impl StateFeed {
 
     /// Starts a snapshot. Returns the `Gap` that precedes it if the watcher has a cursor.
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
+        // The snapshot will include everything published so far, so skip it. The buffer then starts without a hole.
+        self.read_hub(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
-        self.phase = Phase::Snapshot(snapshot);
+        self.phase = Phase::Snapshot(snapshot, Some(Buffer::default()));
         Ok((self.cursor != Revision(0)).then_some(gap))
     }
 
@@ -145,30 +198,46 @@ impl StateFeed {
         Ok(self.element_of(EventBatch::of(&events)))
     }
 
-    /// Takes the selected changes from the hub. Returns `None` if nothing was published since the last call.
-    fn take_live_changes(&mut self) -> Result<Option<EventBatch>, Fault> {
-        let (sent, mut taken) = (self.cursor, Vec::new());
+    fn buffer_changes_during_snapshot(&mut self) -> Result<(), Fault> {
+        while let Phase::Snapshot(snapshot, Some(_)) = &self.phase {
+            let published = self.read_hub(snapshot.revision())?;
+            let Phase::Snapshot(_, kept) = &mut self.phase else { break };
+            match (published, kept.as_mut()) {
+                (Published::Nothing, _) => break,
+                (Published::Changes(events, read_to), Some(buffer)) if buffer.bytes < MAX_BUFFERED_BYTES => {
+                    buffer.read_to = buffer.read_to.max(read_to);
+                    buffer.bytes += events.iter().map(|event| event.event.len()).sum::<usize>();
+                    buffer.events.extend(events);
+                }
+                _ => *kept = None,
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the next selected changes from the hub. Skips those up to revision `after`, which the watcher has.
+    fn read_hub(&mut self, after: Revision) -> Result<Published, Fault> {
+        let (mut read_to, mut events) = (after, Vec::new());
         let is_wanted = |event: &PublishedEvent| {
-            self.cursor = self.cursor.max(event.revision);
+            read_to = read_to.max(event.revision);
             match &event.about {
-                // Changes up to `sent` were read from storage already.
-                EventSubject::Entry(key) => event.revision > sent && self.selector.matches(key),
+                EventSubject::Entry(key) => event.revision > after && self.selector.matches(key),
                 _ => {
                     self.owes_progress = self.wants_progress;
                     false
                 }
             }
         };
-        match self.listening.take(ELEMENT_BYTES, is_wanted, &mut taken) {
-            Taken::Nothing => return Ok(None),
-            Taken::Ended => return Err(self.at.room_not_found()),
-            // A request for progress may be among the missed events.
-            Taken::Behind { .. } => (self.phase, self.owes_progress) = (Phase::StoredChanges, self.wants_progress),
-            Taken::Some => {}
+        match self.listening.take(ELEMENT_BYTES, is_wanted, &mut events) {
+            Taken::Nothing => Ok(Published::Nothing),
+            Taken::Some => Ok(Published::Changes(events, read_to)),
+            Taken::Ended => Err(self.at.room_not_found()),
+            Taken::Behind { .. } => {
+                // A request for progress may be among the missed events.
+                self.owes_progress = self.wants_progress;
+                Ok(Published::Missed)
+            }
         }
-        let mut batch = EventBatch::default();
-        taken.iter().for_each(|event| batch.push(&event.event));
-        Ok(Some(batch))
     }
 
     /// Returns an element with this batch, unless the batch is empty and the watcher's cursor is recent enough.

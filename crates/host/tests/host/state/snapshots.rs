@@ -47,6 +47,23 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
 }
 
 #[tokio::test]
+async fn watcher_becomes_live_although_the_room_drops_the_changes_made_during_its_snapshot() {
+    let (cluster, ada) = with_lab().await;
+    keep_only_changes(&ada, 2).await;
+    write_each(&ada, (0..MANY).map(|number| format!("files/{number:03}")), vec![b'v'; VALUE_BYTES]).await;
+    let bob = cluster.caller_at_leader("lab", "bob").await;
+    let mut watcher = Watcher::open(&bob, watch("files/", 0)).await.unwrap();
+    let (revision, first) = watcher.snapshot_part().await;
+
+    let watched = write(&ada, "files/000", "replaced").await;
+    let others = write_each(&ada, ["other"; 5], "value").await;
+
+    watcher.complete_snapshot(revision, first).await;
+    assert_eq!(revisions_of(&watcher.batch().await), [watched]);
+    assert_eq!(watcher.live().await, others[4]);
+}
+
+#[tokio::test]
 async fn watch_from_before_the_kept_changes_gets_a_gap_and_a_snapshot_even_if_resumed_between_parts() {
     let (_cluster, ada) = with_lab().await;
     keep_only_changes(&ada, 2).await;

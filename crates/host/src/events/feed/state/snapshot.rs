@@ -1,7 +1,7 @@
 //! Reads all selected entries at one revision, one part at a time.
 //!
 //! The parts come from one snapshot of the store, which keeps RocksDB from dropping overwritten data. The snapshot is
-//! therefore released if the watcher stops reading, and the watcher later gets a new one.
+//! therefore released if the watcher stops reading or reads for too long. The watcher then gets a new one.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,8 +12,10 @@ use conclave_room::read::ReadLimits;
 use conclave_room_wire::entries;
 use conclave_storage::EngineView;
 use conclave_types::{EntryKey, KeySelector, Revision};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
 use crate::events::feed::place::FeedContext;
@@ -24,12 +26,17 @@ use crate::state::reads;
 
 /// Time without a read after which the store's snapshot is released.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
+/// Longest time for which the store's snapshot is held. It allows 1 GiB of entries to be read at 300 KB/s.
+const TOTAL_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// A snapshot of the store and the time of its release; `None` once it is released.
 type Held = Mutex<Option<(Arc<dyn EngineView>, Instant)>>;
 
 pub struct Snapshot {
     held: Arc<Held>,
+    /// Ends the task that releases `held` when this value is dropped.
+    _stop_timer: DropGuard,
+    begun: Instant,
     revision: Revision,
     parts_read: u32,
     /// The key after which the next part starts; `None` before the first part and after the last.
@@ -41,8 +48,17 @@ impl Snapshot {
         let tables = at.shard.snapshot_tables();
         let revision = reads::view(at.on_leader(), &tables)?.revision;
         let held = Arc::new(Mutex::new(Some((tables.0, Instant::now() + IDLE_LIMIT))));
-        at.shard.spawn_until_stopped(release_when_idle(Arc::downgrade(&held)));
-        Ok(Snapshot { held, revision, parts_read: 0, continue_after: None })
+        let stop_timer = CancellationToken::new();
+        let timer = stop_timer.clone().run_until_cancelled_owned(release_when_idle(Arc::downgrade(&held)));
+        at.shard.spawn_until_stopped(timer.map(drop));
+        Ok(Snapshot {
+            held,
+            _stop_timer: stop_timer.drop_guard(),
+            begun: Instant::now(),
+            revision,
+            parts_read: 0,
+            continue_after: None,
+        })
     }
 
     pub fn revision(&self) -> Revision {
@@ -58,7 +74,7 @@ impl Snapshot {
         let tables = {
             let mut held = self.held.lock();
             let Some((view, release_at)) = held.as_mut() else { return Ok(None) };
-            *release_at = Instant::now() + IDLE_LIMIT;
+            *release_at = (Instant::now() + IDLE_LIMIT).min(self.begun + TOTAL_LIMIT);
             SnapshotTables(view.clone())
         };
         let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
