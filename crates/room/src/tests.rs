@@ -5,6 +5,7 @@ mod harness;
 
 mod changes;
 mod documents;
+mod entries;
 mod former_documents;
 mod local;
 mod messages;
@@ -15,6 +16,7 @@ mod sessions;
 mod versions;
 
 mod document_model;
+mod entry_model;
 mod message_model;
 mod queue_model;
 mod replay;

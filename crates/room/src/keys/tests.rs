@@ -1,4 +1,6 @@
-use conclave_types::{DocumentNumber, DocumentPath, QueueName, Revision, RoomNumber, Timestamp, YjsClient};
+use conclave_types::{
+    DocumentNumber, DocumentPath, EntryKey, KeySelector, QueueName, Revision, RoomNumber, Timestamp, YjsClient,
+};
 use proptest::prelude::*;
 
 use super::*;
@@ -16,10 +18,17 @@ fn due() -> impl Strategy<Value = Due> {
         (uid(), any::<[u8; 16]>()).prop_map(|(room, id)| Due::Session(room, SessionId(id))),
         uid().prop_map(Due::Purge),
         uid().prop_map(Due::Trim),
+        uid().prop_map(Due::Entries),
         (uid(), any::<u32>()).prop_map(|(room, number)| Due::Dropped(room, DocumentNumber(number))),
         any::<Vec<u8>>().prop_map(Due::Request),
         any::<Vec<u8>>().prop_map(Due::Former),
     ]
+}
+
+/// Generates short keys from few characters, so that one key is often a prefix of another. The characters include the
+/// lowest and the highest that a key may contain.
+fn entry_key() -> impl Strategy<Value = EntryKey> {
+    "[ aä\u{10ffff}]{1,3}".prop_map(|key| key.parse().unwrap())
 }
 
 proptest! {
@@ -126,7 +135,10 @@ proptest! {
         let name: QueueName = "jobs".parse().unwrap();
         let (document, client, revision) = (DocumentNumber(queue.0), YjsClient(item), Revision(item));
         let path: DocumentPath = "a/b".parse().unwrap();
+        let entry: EntryKey = "a/b".parse().unwrap();
         let keys = |room| [
+            KEYS.state_header(room), KEYS.entry(room, &entry), KEYS.entry_expiry(room, Timestamp(item), &entry),
+            KEYS.entry_change(room, revision), KEYS.changed_entry(room, revision),
             KEYS.document_directory(room, &path), KEYS.document_header(room, document),
             KEYS.document_clock(room, document, client), KEYS.document_change(room, revision),
             KEYS.document_changes(room), KEYS.dropped_document(room, document), KEYS.message_log(room),
@@ -158,7 +170,8 @@ proptest! {
     fn message_change_and_update_keys_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
         let document = DocumentNumber(number);
         type Make = fn(RoomUid, DocumentNumber, Revision) -> (Vec<u8>, Range<Vec<u8>>);
-        let kinds: [Make; 3] = [
+        let kinds: [Make; 4] = [
+            |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_after(room, at)),
             |room, _, at| (KEYS.message(room, at), KEYS.messages_after(room, at)),
             |room, _, at| (KEYS.document_change(room, at), KEYS.document_changes_after(room, at)),
             |room, document, at| (KEYS.update(room, document, at), KEYS.updates_after(room, document, at)),
@@ -169,6 +182,40 @@ proptest! {
             prop_assert_eq!(after.contains(&right), b > a);
             prop_assert_eq!(Keys::parse_revision(&left).unwrap(), Revision(a));
         }
+    }
+
+    #[test]
+    fn entries_round_trip_and_sort_by_key(room in uid(), a in entry_key(), b in entry_key()) {
+        prop_assert_eq!(KEYS.entry(room, &a).cmp(&KEYS.entry(room, &b)), a.cmp(&b));
+        prop_assert_eq!(KEYS.parse_entry(&KEYS.entry(room, &a)), Ok(a));
+    }
+
+    #[test]
+    fn entry_range_contains_exactly_the_selected_keys_after_the_given_key(
+        room in uid(), key in entry_key(), selected in entry_key(), after in prop::option::of(entry_key()),
+    ) {
+        let prefixes = ["", selected.as_str()].map(|prefix| KeySelector::Prefix(prefix.parse().unwrap()));
+        for selector in prefixes.into_iter().chain([KeySelector::Key(selected)]) {
+            let range = KEYS.entries(room, &selector, after.as_ref());
+            let is_expected = selector.matches(&key) && after.as_ref() < Some(&key);
+            prop_assert_eq!(range.contains(&KEYS.entry(room, &key)), is_expected);
+            prop_assert!(KEYS.state_header(room) < range.start && range.start <= range.end);
+            prop_assert!(range.end <= KEYS.entry_expiries_from(room, Timestamp(0)).start);
+        }
+    }
+
+    #[test]
+    fn entry_expiries_round_trip_and_sort_by_time_and_then_key(
+        room in uid(), times: [u64; 2], a in entry_key(), b in entry_key(),
+    ) {
+        let [time, other_time] = times.map(Timestamp);
+        let left = KEYS.entry_expiry(room, time, &a);
+        for other_time in [time, other_time] {
+            let right = KEYS.entry_expiry(room, other_time, &b);
+            prop_assert_eq!(left.cmp(&right), (time, &a).cmp(&(other_time, &b)));
+            prop_assert_eq!(KEYS.entry_expiries_from(room, time).contains(&right), other_time >= time);
+        }
+        prop_assert_eq!(KEYS.parse_entry_expiry(&left), Ok((time, a)));
     }
 
     #[test]
@@ -229,6 +276,7 @@ proptest! {
             let _ = (KEYS.parse_timer_key(&key), KEYS.parse_directory(&key), KEYS.parse_room_data(&key));
             let _ = (KEYS.parse_replica_local_key(&key), KEYS.parse_document_path(&key), KEYS.parse_document_number(&key));
             let _ = (KEYS.parse_message_id_expiry_key(&key), KEYS.parse_consumer(&key), Keys::parse_time_and_item(&key));
+            let _ = (KEYS.parse_entry(&key), KEYS.parse_entry_expiry(&key));
         }
         let _ = (KEYS.parse_timer_key(&key), KEYS.parse_replica_local_key(&key), Keys::parse_clock(&key), Keys::parse_revision(&key));
     }
@@ -302,4 +350,20 @@ fn key_encoding_is_stable() {
     }
     assert_eq!(KEYS.due(Timestamp(8), &Due::Trim(room)), at(6, &[]));
     assert_eq!(KEYS.due(Timestamp(8), &Due::Dropped(room, document)), at(7, &[0, 0, 0, 5]));
+}
+
+#[test]
+fn encoding_of_state_keys_is_stable() {
+    let room = RoomUid { slot: Slot(0x0102), number: RoomNumber(7) };
+    let of_room = |rest: &[u8]| [&[0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7][..], rest].concat();
+    let key = "a/b".parse().unwrap();
+    assert_eq!(KEYS.state_header(room), of_room(&[0x50]));
+    assert_eq!(KEYS.entry(room, &key), of_room(b"\x51a/b"));
+    assert_eq!(KEYS.entry_expiry(room, Timestamp(8), &key), of_room(b"\x52\x00\x00\x00\x00\x00\x00\x00\x08a/b"));
+    assert_eq!(KEYS.entry_change(room, Revision(6)), of_room(&[0x53, 0, 0, 0, 0, 0, 0, 0, 6]));
+    assert_eq!(KEYS.changed_entry(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
+    assert_eq!(
+        KEYS.due(Timestamp(8), &Due::Entries(room)),
+        [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 12]
+    );
 }

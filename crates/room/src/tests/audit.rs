@@ -1,5 +1,6 @@
 //! Checks the invariants that a shard's tables must satisfy after every log entry.
 
+mod entries;
 mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use crate::room::{RoomHeader, RoomState};
 use crate::session::{CurrentEntryOutcomes, OutcomeRange, SessionRecord};
 use crate::state::ShardHeader;
 
+use entries::EntryTables;
 use queues::QueueTables;
 
 type QueueId = (RoomUid, QueueNumber);
@@ -46,6 +48,7 @@ struct Seen {
     changed: BTreeMap<RoomUid, Vec<(Revision, ChangeRecord)>>,
     logs: BTreeMap<RoomUid, MessageLog>,
     messages: BTreeMap<RoomUid, Vec<(Revision, MessageRecord)>>,
+    entries: BTreeMap<RoomUid, EntryTables>,
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
@@ -69,6 +72,9 @@ pub(super) fn audit(tables: &MemoryTables) {
         audit_queues(&seen, *room, header);
         audit_documents(&seen, *room, header);
         audit_messages(&seen, *room, header, seen_clock);
+        if let Some(entries) = seen.entries.get(room) {
+            entries.audit(tables, &keys, *room, header.revision, seen_clock);
+        }
     }
     for (id, record) in &seen.sessions {
         if seen.active.contains_key(&id.0) {
@@ -78,7 +84,12 @@ pub(super) fn audit(tables: &MemoryTables) {
     }
     let is_orphan = |id: &&(RoomUid, SessionId)| seen.active.contains_key(&id.0) && !seen.sessions.contains_key(*id);
     assert_eq!(seen.kept.keys().find(is_orphan), None, "stored outcomes without a session");
+    audit_timers(&seen, &keys, header.due_from);
+    audit_former_documents(&seen, &keys, header.clock);
+}
 
+/// Checks that the due index holds exactly the timers that the records refer to.
+fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
     let mut owned: BTreeSet<(Timestamp, Vec<u8>)> = BTreeSet::new();
     let mut own = |deadline, due: Due| assert!(owned.insert((deadline, keys.due(deadline, &due))));
     for ((room, queue), tables) in &seen.queues {
@@ -99,9 +110,17 @@ pub(super) fn audit(tables: &MemoryTables) {
     for (room, log) in &seen.logs {
         log.due.into_iter().for_each(|at| own(at, Due::Trim(*room)));
     }
+    for (room, entries) in &seen.entries {
+        entries.header.timer.into_iter().for_each(|timer| own(timer.deadline, Due::Entries(*room)));
+    }
     for entry in &owned {
         let (_, due) = keys.parse_timer_key(&entry.1).unwrap();
-        if let Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _) = due {
+        if let Due::Queue(_, room, _)
+        | Due::Session(room, _)
+        | Due::Trim(room)
+        | Due::Entries(room)
+        | Due::Dropped(room, _) = due
+        {
             // While a room is being deleted, a timer may be removed before the record that refers to it, but never
             // after.
             assert!(seen.due.contains(entry) || !seen.active.contains_key(&room), "nobody looks after {due:?}");
@@ -111,7 +130,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     }
     let mut requests = 0;
     for (deadline, key) in &seen.due {
-        assert!(*deadline >= header.due_from, "a due entry before the head hint");
+        assert!(*deadline >= due_from, "a due entry before the head hint");
         let (_, due) = keys.parse_timer_key(key).unwrap();
         match due {
             Due::Request(_) => requests += 1,
@@ -120,7 +139,6 @@ pub(super) fn audit(tables: &MemoryTables) {
         }
     }
     assert_eq!(requests, seen.requests);
-    audit_former_documents(&seen, &keys, header.clock);
 }
 
 /// Checks that each deleted or renamed document has both of its records: one keyed by path and one keyed by number.
@@ -267,6 +285,8 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         let outcomes = CurrentEntryOutcomes::decode(value).unwrap();
         assert_eq!(rest[16..], outcomes.first().0.to_be_bytes());
         seen.kept.entry((room, id)).or_default().push(outcomes.range());
+    } else if (0x50..0x60).contains(&tag) {
+        seen.entries.entry(room).or_default().collect_record(keys, key, value);
     } else if (0x30..0x40).contains(&tag) {
         let queue = (room, QueueNumber(u32::from_be_bytes(rest[..4].try_into().unwrap())));
         let known = seen.queues.entry(queue).or_default().look_at(keys, queue, key, value);

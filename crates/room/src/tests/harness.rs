@@ -1,6 +1,7 @@
 //! Test harness: one shard over in-memory tables, with helpers to build commands and to inspect outcomes and effects.
 
 mod commands;
+mod entries;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -17,6 +18,7 @@ use crate::{
 };
 
 pub(super) use commands::*;
+pub(super) use entries::*;
 
 pub(super) const GROUP: GroupId = GroupId(1);
 pub(super) const SLOT: Slot = Slot(7);

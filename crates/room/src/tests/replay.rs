@@ -14,6 +14,7 @@ use conclave_types::{DocumentNumber, Revision, RoomNumber, RoomUid, Sequence, Se
 use proptest::prelude::*;
 
 use super::audit::audit;
+use super::entry_model::state_operation;
 use super::harness::*;
 use super::rooms::set_room;
 use crate::codec::Record;
@@ -53,6 +54,7 @@ fn command() -> impl Strategy<Value = Command> {
         2 => Just(advance(10_000)),
         12 => in_random_room(queue_operation()),
         8 => in_random_room(document_operation()),
+        8 => in_random_room(state_operation()),
         4 => in_random_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
         1 => (room(), 0..5u64, prop::option::of(1..3_000u64)).prop_map(|(room, max_messages, max_age_ms)| {
             let retention = Some(MessageRetention { max_messages, max_age_ms, ..MessageRetention::default() });
@@ -159,6 +161,16 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
                 (command, 0, entry && !joins_previous, batch && !joins_previous, Local::Nothing)
             });
         rooms.into_iter().chain(steps).collect()
+    })
+}
+
+/// Generates operations on the key-value state of one room, with short waits and with timers that run in small steps.
+fn state_steps() -> impl Strategy<Value = Vec<Step>> {
+    let operation = prop_oneof![6 => state_operation(), 1 => (1..4u32).prop_map(advance)];
+    let wait = prop_oneof![3 => Just(0), 1 => 1..500u64];
+    prop::collection::vec((operation, wait, any::<bool>(), any::<bool>()), 1..60).prop_map(|steps| {
+        let steps = std::iter::once((create_room("room"), 0, false, false)).chain(steps);
+        steps.map(|(operation, wait, entry, batch)| (operation.into(), wait, entry, batch, Local::Nothing)).collect()
     })
 }
 
@@ -391,6 +403,11 @@ proptest! {
 
     #[test]
     fn merged_sends_give_the_same_state_as_separate_sends(steps in sends()) {
+        assert_same_state_for_any_split(&steps)?;
+    }
+
+    #[test]
+    fn key_value_state_is_the_same_however_its_commands_are_split(steps in state_steps()) {
         assert_same_state_for_any_split(&steps)?;
     }
 

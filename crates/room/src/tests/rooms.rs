@@ -5,7 +5,7 @@ use super::harness::*;
 use crate::operation::{
     AckDeliveries, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteQueue,
     DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries, PostMessage, PurgeItems,
-    PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom,
+    PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom, UpdateStateLimits,
 };
 use crate::{Effect, Operation, Outcome, Receiver, Refusal, RoomState, read};
 
@@ -204,7 +204,11 @@ pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
         | Operation::DeleteDocument(DeleteDocument { room, .. })
         | Operation::CreateVersion(CreateVersion { room, .. })
         | Operation::DeleteVersion(DeleteVersion { room, .. })
-        | Operation::PostMessage(PostMessage { room, .. }) => *room = uid,
+        | Operation::PostMessage(PostMessage { room, .. })
+        | Operation::UpdateStateLimits(UpdateStateLimits { room, .. }) => *room = uid,
+        Operation::PutEntry(_) | Operation::AddToEntry(_) | Operation::DeleteEntry(_) => {
+            entry_write_of(operation).room = uid;
+        }
         _ => panic!("not an operation on what a room holds"),
     }
 }

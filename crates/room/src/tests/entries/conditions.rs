@@ -1,0 +1,150 @@
+//! Tests the conditions of put, add and delete.
+
+use conclave_types::Revision;
+
+use crate::tests::audit::audit;
+use crate::tests::harness::*;
+use crate::{EntryCondition, Outcome, Refusal};
+
+/// Runs a put, an add and a delete of `key` under the condition, each on its own copy of the shard. Checks that each
+/// has the expected result, and that a refused write changes nothing.
+fn assert_condition(shard: &Shard, key: &str, condition: EntryCondition, expected: Result<(), Refusal>) {
+    for operation in [put_entry(key, "5"), add_to_entry(key, 1), delete_entry(key)] {
+        let operation = only_if(condition.clone(), operation);
+        let mut copy = Shard { tables: shard.tables.clone(), now: shard.now, ..Shard::new() };
+        let applied = copy.entry(vec![operation.clone().into()]);
+        if let Outcome::Refused(refusal) = applied.outcomes[0] {
+            assert_eq!(Err(refusal), expected, "{operation:?}");
+            assert_eq!(applied.effects, []);
+            assert_eq!(copy.tables, shard.tables);
+        } else {
+            assert_eq!(Ok(()), expected, "{operation:?}");
+            audit(&copy.tables);
+        }
+    }
+}
+
+fn entry_differs(revision: u64) -> Result<(), Refusal> {
+    Err(Refusal::EntryDiffers { revision: Revision(revision) })
+}
+
+fn prefix_changed(revision: u64) -> Result<(), Refusal> {
+    Err(Refusal::PrefixChanged { revision: Revision(revision) })
+}
+
+#[test]
+fn present_entry_meets_only_the_conditions_present_and_its_last_revision() {
+    let mut shard = Shard::with_room();
+    for key in ["a", "a", "b"] {
+        shard.run(put_entry(key, "1"));
+    }
+    for (condition, expected) in [
+        (EntryCondition::Present, Ok(())),
+        (EntryCondition::Absent, entry_differs(3)),
+        (EntryCondition::Revision(Revision(3)), Ok(())),
+        (EntryCondition::Revision(Revision(2)), entry_differs(3)),
+        (EntryCondition::Revision(Revision(4)), entry_differs(3)),
+    ] {
+        assert_condition(&shard, "a", condition, expected);
+    }
+}
+
+#[test]
+fn unknown_deleted_and_expired_entries_meet_only_the_condition_absent() {
+    let mut shard = Shard::with_room();
+    shard.run(put_entry("deleted", "1"));
+    shard.run(delete_entry("deleted"));
+    shard.run(expiring_after(100, put_entry("expired", "1")));
+    shard.move_applied_clock(100);
+    for (key, last_revision) in [("unknown", 1), ("deleted", 2), ("expired", 4)] {
+        assert_condition(&shard, key, EntryCondition::Absent, Ok(()));
+        assert_condition(&shard, key, EntryCondition::Present, entry_differs(0));
+        assert_condition(&shard, key, EntryCondition::Revision(Revision(last_revision)), entry_differs(0));
+    }
+}
+
+#[test]
+fn only_the_first_of_two_writes_with_the_same_condition_in_one_log_entry_succeeds() {
+    for (condition, refusal) in [
+        (EntryCondition::Absent, Refusal::EntryDiffers { revision: Revision(2) }),
+        (unchanged_since("", 1), Refusal::PrefixChanged { revision: Revision(2) }),
+    ] {
+        let mut shard = Shard::with_room();
+        let writes = ["first", "second"].map(|value| only_if(condition.clone(), put_entry("lock", value)).into());
+        assert_eq!(shard.entry(writes.into()).outcomes, [entry_put(2), Outcome::Refused(refusal)]);
+        assert_eq!(shard.entry_value("lock").as_deref(), Some("first"));
+    }
+}
+
+#[test]
+fn unchanged_fails_with_the_first_later_write_delete_or_expiry_under_the_prefix() {
+    let mut shard = Shard::with_room();
+    shard.run(put_entry("written/a", "1"));
+    shard.run(put_entry("deleted/a", "1"));
+    shard.run(expiring_after(100, put_entry("expired/a", "1")));
+    shard.run(put_entry("written/a", "2"));
+    shard.run(delete_entry("deleted/a"));
+    shard.wait(100);
+    shard.advance();
+    shard.run(post("a message is no change of an entry"));
+    for (prefix, since, expected) in [
+        ("written/", 0, prefix_changed(2)),
+        ("written/", 4, prefix_changed(5)),
+        ("written/a", 4, prefix_changed(5)),
+        ("written/", 5, Ok(())),
+        ("written/ab", 0, Ok(())),
+        ("deleted/", 4, prefix_changed(6)),
+        ("deleted/", 6, Ok(())),
+        ("expired/", 4, prefix_changed(7)),
+        ("expired/", 7, Ok(())),
+        ("", 5, prefix_changed(6)),
+        ("", 7, Ok(())),
+    ] {
+        assert_condition(&shard, "other", unchanged_since(prefix, since), expected);
+    }
+}
+
+#[test]
+fn unchanged_fails_while_an_expired_entry_under_the_prefix_waits_for_its_removal() {
+    let mut shard = Shard::with_room();
+    shard.run(expiring_after(100, put_entry("locks/a", "1")));
+    shard.run(expiring_after(101, put_entry("leases/a", "1")));
+    shard.move_applied_clock(99);
+    assert_condition(&shard, "other", unchanged_since("locks/", 3), Ok(()));
+    shard.move_applied_clock(1);
+    assert_condition(&shard, "other", unchanged_since("locks/", 3), prefix_changed(0));
+    assert_condition(&shard, "other", unchanged_since("leases/", 3), Ok(()));
+}
+
+#[test]
+fn unchanged_fails_for_every_prefix_while_more_than_1024_expired_entries_wait_for_removal() {
+    let mut shard = Shard::with_room();
+    shard.write_numbered_entries(1_025, |key| expiring_after(100, put_entry(key, "")));
+    shard.move_applied_clock(100);
+    let condition = unchanged_since("other/", shard.revision());
+    assert_condition(&shard, "a", condition.clone(), prefix_changed(0));
+    shard.run(advance(1));
+    assert_condition(&shard, "a", condition, Ok(()));
+}
+
+#[test]
+fn unchanged_since_a_revision_before_the_kept_changes_is_refused_as_too_old() {
+    let mut shard = Shard::with_room();
+    shard.run(limit_changes(2));
+    shard.write_numbered_entries(4, |key| put_entry(key, ""));
+    assert_eq!(shard.kept_changes(), ["5 written k00002", "6 written k00003"]);
+    let too_old = Err(Refusal::RevisionTooOld { kept_after: Revision(4) });
+    for (since, expected) in [(0, too_old), (3, too_old), (4, Ok(()))] {
+        assert_condition(&shard, "a", unchanged_since("other/", since), expected);
+    }
+}
+
+#[test]
+fn unchanged_since_a_future_revision_is_refused_with_the_revision_of_the_room() {
+    let mut shard = Shard::with_room();
+    shard.run(put_entry("a", "1"));
+    let ahead = Err(Refusal::RevisionAhead { revision: Revision(2) });
+    for (since, expected) in [(2, Ok(())), (3, ahead), (u64::MAX, ahead)] {
+        assert_condition(&shard, "a", unchanged_since("", since), expected);
+    }
+}

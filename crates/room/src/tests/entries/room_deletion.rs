@@ -1,0 +1,47 @@
+//! Tests that deleting a room removes all of its key-value state.
+
+use crate::keys::Keys;
+use crate::read::StateView;
+use crate::tests::audit::audit;
+use crate::tests::harness::*;
+use crate::{Outcome, Refusal};
+
+#[test]
+fn state_of_a_deleted_room_can_be_neither_read_nor_written() {
+    let mut shard = Shard::with_room();
+    shard.run(put_entry("a", "1"));
+    shard.run(delete_room());
+    assert!(StateView::open(&shard.tables, GROUP, ROOM).unwrap().is_none());
+    for operation in [put_entry("a", "2"), add_to_entry("a", 1), delete_entry("a"), limit_entries(1)] {
+        assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
+    }
+}
+
+#[test]
+fn purged_room_leaves_no_key_and_no_timer_whenever_its_entries_expire() {
+    // The entries expire before the deletion, between the deletion and the purge, or after the purge.
+    for (wait_before_deletion, wait_before_purge) in [(200, 0), (0, 200), (0, 0)] {
+        let mut shard = Shard::with_room();
+        shard.write_numbered_entries(300, |key| expiring_after(100, put_entry(key, [7; 1_000])));
+        shard.wait(wait_before_deletion);
+        shard.run(delete_room());
+        shard.wait(wait_before_purge);
+        // Each entry has four keys, and one step of the purge deletes 384 keys.
+        for more in [true, true, true, false] {
+            let applied = shard.entry(vec![advance(512).into()]);
+            assert_eq!(applied.outcomes, [Outcome::Advanced { more }]);
+            assert_eq!(changes(applied.effects), []);
+            audit(&shard.tables);
+        }
+        assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+        assert_eq!(shard.next_due(), None);
+    }
+}
+
+#[test]
+fn room_that_is_written_deleted_and_purged_in_one_log_entry_leaves_no_key() {
+    let mut shard = Shard::with_room();
+    let operations = [expiring_after(100, put_entry("a", "1")), delete_room(), advance(512)];
+    shard.entry(operations.map(Into::into).into());
+    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+}

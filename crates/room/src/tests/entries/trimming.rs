@@ -1,0 +1,112 @@
+//! Tests which changes of its entries a room keeps, and that they keep their values.
+
+use conclave_types::Revision;
+
+use crate::EntryChange;
+use crate::keys::{Keys, Tag};
+use crate::tests::audit::audit;
+use crate::tests::harness::*;
+
+/// Returns the number of written entries that are stored outside their change records, because they are large.
+fn count_separately_stored_entries(shard: &Shard) -> usize {
+    let keys = Keys::new(GROUP);
+    let is_separate = |key: &Vec<u8>| keys.parse_room_data(key).is_ok_and(|(tag, _)| tag == Tag::ChangedEntry as u8);
+    shard.tables.dump().into_keys().filter(is_separate).count()
+}
+
+#[test]
+fn kept_changes_have_their_values_after_the_entry_was_replaced_and_deleted() {
+    let mut shard = Shard::with_room();
+    let mut expected = Vec::new();
+    // The sizes around 500 bytes cross the limit up to which an entry is stored inside its change record.
+    for value_bytes in [0, 100_000].into_iter().chain(480..520) {
+        shard.run(put_entry("a", vec![7; value_bytes]));
+        expected.push(EntryChange::Written(Box::new(shard.get_entry("a").unwrap())));
+    }
+    shard.run(delete_entry("a"));
+    expected.push(EntryChange::Deleted);
+    let page = shard.state().changes(Revision(0), |_| true, NO_READ_LIMITS).unwrap();
+    assert_eq!(page.changes.into_iter().map(|stored| stored.change).collect::<Vec<_>>(), expected);
+    assert!((2..40).contains(&count_separately_stored_entries(&shard)));
+    audit(&shard.tables);
+}
+
+#[test]
+fn changes_beyond_the_count_limit_are_deleted_oldest_first_and_the_entries_stay() {
+    for (value_bytes, stored_separately) in [(10, 0), (5_000, 2)] {
+        let mut shard = Shard::with_room();
+        shard.run(limit_changes(3));
+        for key in ["a", "b", "c", "d"] {
+            shard.run(put_entry(key, vec![7; value_bytes]));
+        }
+        shard.run(delete_entry("d"));
+        assert_eq!(shard.kept_changes(), ["5 written c", "6 written d", "7 deleted d"]);
+        assert_eq!(shard.state_header().trimmed_to, Revision(4));
+        assert_eq!(count_separately_stored_entries(&shard), stored_separately);
+        assert_eq!(shard.entry_keys(""), ["a", "b", "c"]);
+        audit(&shard.tables);
+    }
+}
+
+#[test]
+fn changes_beyond_the_byte_limit_are_deleted_oldest_first() {
+    for (value_bytes, stored_separately) in [(10, 0), (5_000, 3)] {
+        let mut shard = Shard::with_room();
+        shard.run(put_entry("a", vec![7; value_bytes]));
+        let bytes_per_change = shard.state_header().change_bytes;
+        assert!(bytes_per_change > value_bytes as u64);
+        shard.run(limit_change_bytes(3 * bytes_per_change));
+        for key in ["b", "c", "d", "e"] {
+            shard.run(put_entry(key, vec![7; value_bytes]));
+        }
+        assert_eq!(shard.kept_changes(), ["5 written c", "6 written d", "7 written e"]);
+        assert_eq!(count_separately_stored_entries(&shard), stored_separately);
+        audit(&shard.tables);
+    }
+}
+
+#[test]
+fn one_large_change_displaces_only_as_many_small_changes_as_needed() {
+    let mut shard = Shard::with_room();
+    shard.run(limit_change_bytes(2_000));
+    shard.write_numbered_entries(10, |key| put_entry(key, [7; 100]));
+    // Each of the ten changes counts about 120 bytes, and the large change about 1,700.
+    shard.run(put_entry("large", [7; 1_680]));
+    assert_eq!(shard.kept_changes(), ["11 written k00008", "12 written k00009", "13 written large"]);
+    audit(&shard.tables);
+}
+
+#[test]
+fn changes_are_trimmed_to_the_limit_once_they_exceed_it_by_more_than_a_128th() {
+    let mut shard = Shard::with_room();
+    shard.run(limit_changes(256));
+    shard.write_numbered_entries(256, |key| put_entry(key, ""));
+    for kept in [257, 258, 256, 257] {
+        shard.run(put_entry("a", ""));
+        assert_eq!(shard.state_header().changes, kept);
+    }
+    audit(&shard.tables);
+}
+
+#[test]
+fn expiries_displace_older_changes() {
+    let mut shard = Shard::with_room();
+    shard.run(limit_changes(2));
+    shard.write_numbered_entries(3, |key| expiring_after(100, put_entry(key, [7; 1_000])));
+    shard.wait(100);
+    shard.advance();
+    assert_eq!(shard.kept_changes(), ["7 expired k00001", "8 expired k00002"]);
+    assert_eq!(count_separately_stored_entries(&shard), 0);
+    audit(&shard.tables);
+}
+
+#[test]
+fn after_the_limit_is_lowered_each_write_deletes_at_most_1024_changes() {
+    let mut shard = Shard::with_room();
+    shard.write_numbered_entries(3_000, |key| put_entry(key, ""));
+    for (operation, kept) in [(limit_changes(10), 1_976), (put_entry("a", ""), 953), (put_entry("a", ""), 10)] {
+        shard.run(operation);
+        assert_eq!(shard.state_header().changes, kept);
+        audit(&shard.tables);
+    }
+}
