@@ -4,10 +4,12 @@ mod strategies;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_room::operation::{
-    CreateDocument, CreateVersion, DeleteDocument, DeleteQueue, DeleteVersion, NackDeliveries, PostMessage, PushUpdate,
-    RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
+    AddToEntry, CreateDocument, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteVersion, NackDeliveries,
+    PostMessage, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
 };
-use conclave_room::{Advance, MessageRetention, Operation, Origin, SessionFrame, StreamEvent};
+use conclave_room::{
+    Advance, EntryCondition, EntryWrite, MessageRetention, Operation, Origin, SessionFrame, StreamEvent,
+};
 use conclave_types::{
     AddedClocks, AttachmentNumber, DeliveryId, ParticipantName, RequiredClock, Revision, RoomNumber, RoomUid, Sequence,
     SessionId, Slot, Timestamp, UpdateClocks, YjsClient,
@@ -299,6 +301,59 @@ fn encoding_of_stream_events_is_stable() {
         let entry = format!("080710011a1a0a009a0215080710ac021a046a6f62732201772a0361646130{number:02}");
         assert_eq!(hex(&encode_batch(Timestamp(1), &[command])), entry);
     }
+}
+
+#[test]
+fn encoding_of_state_operations_is_stable() {
+    let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
+    let write = |condition| EntryWrite {
+        room,
+        key: "k".parse().expect("a valid key"),
+        writer: "ada".parse().expect("a valid name"),
+        condition,
+        return_previous: false,
+    };
+    let unchanged = EntryCondition::Unchanged { prefix: "a/".parse().expect("a valid prefix"), since: Revision(5) };
+    let [max_entries, max_bytes, max_changes, max_change_bytes] = [1, 2, 3, 4].map(Some);
+    let operations = [
+        Operation::PutEntry(PutEntry {
+            write: EntryWrite { return_previous: true, ..write(Some(EntryCondition::Revision(Revision(5)))) },
+            value: Bytes::from_static(b"hi"),
+            headers: [("a".to_owned(), "b".to_owned())].into(),
+            ttl_ms: Some(300),
+        }),
+        Operation::AddToEntry(AddToEntry { write: write(Some(EntryCondition::Absent)), delta: -2, ttl_ms: Some(5) }),
+        Operation::DeleteEntry(DeleteEntry { write: write(Some(unchanged)) }),
+        Operation::DeleteEntry(DeleteEntry { write: write(Some(EntryCondition::Present)) }),
+        Operation::DeleteEntry(DeleteEntry { write: write(None) }),
+        UpdateStateLimits { room, max_entries, max_bytes, max_changes, max_change_bytes }.into(),
+    ];
+    let commands = operations.map(|operation| Command { origin: Origin::Host, operation }).to_vec();
+    let entry = concat!(
+        "08081001",                                     // schema, time
+        "1a270a00a202220a11080710ac021a016b2203616461", // put: room, key, writer
+        "28013005",                                     // return the previous entry, condition on the revision
+        "120268691a060a016112016220ac02",               // value, headers, time to live
+        "1a1a0a00aa02150a0f080710ac021a016b2203616461", // add: room, key, writer
+        "380110031805",                                 // condition that the entry is absent, delta, time to live
+        "1a1c0a00b202170a15080710ac021a016b2203616461", // delete: room, key, writer
+        "42060a02612f1005",                             // condition on a prefix
+        "1a160a00b202110a0f080710ac021a016b2203616461", // delete: room, key, writer
+        "3800",                                         // condition that the entry is present
+        "1a140a00b2020f0a0d080710ac021a016b2203616461", // delete without a condition
+        "1a120a00ba020d080710ac021801200228033004",     // update the limits
+    );
+    let stamp = Stamp { time: Timestamp(1), level: FeatureLevel(2) };
+    assert_eq!(hex(&encode_batch(stamp, &commands)), entry);
+    assert_eq!(decode_batch(bytes_from_hex(entry)), Ok((stamp, commands)));
+}
+
+/// A replica that skipped an unknown kind of condition would apply the write without any condition.
+#[test]
+fn write_of_a_state_entry_with_an_unknown_field_is_rejected() {
+    // The entry holds a delete whose `write` has the unknown field 9.
+    let refused = decode_batch(bytes_from_hex("08081a160a00b202110a0f080710ac021a016b22036164614801"));
+    assert!(matches!(refused, Err(DecodeBatchError::Malformed(_))), "{refused:?}");
 }
 
 #[test]
