@@ -417,6 +417,77 @@ mod tests {
         assert!(!claims(AccessibleRooms::All, Rights::default()).may_open_any_document());
     }
 
+    /// Returns claims with the scope `state` for these patterns, each with its `read_only` flag.
+    fn with_state_paths(paths: &[(&str, bool)]) -> Claims {
+        claims(AccessibleRooms::All, Rights { state: syncing(paths).rights.sync, ..Default::default() })
+    }
+
+    /// Returns whether the claims allow reading the key, and whether they allow writing it.
+    fn entry_access(claims: &Claims, key: &str) -> (bool, bool) {
+        let key = key.parse().expect("a key");
+        (claims.may_read_entry(&key), claims.may_write_entry(&key))
+    }
+
+    fn may_list(claims: &Claims, prefix: &str) -> bool {
+        claims.may_read_prefix(&prefix.parse().expect("a prefix"))
+    }
+
+    #[test]
+    fn admin_and_unrestricted_state_rights_grant_every_key_and_prefix() {
+        for claims in [
+            claims(AccessibleRooms::All, Rights::admin()),
+            claims(AccessibleRooms::All, Rights { state: PathRights::All, ..Default::default() }),
+            with_state_paths(&[("*", false)]),
+        ] {
+            assert_eq!(entry_access(&claims, "a"), (true, true));
+            assert!(may_list(&claims, "") && may_list(&claims, "a/") && claims.may_read_any_entry());
+        }
+    }
+
+    #[test]
+    fn default_rights_sync_rights_and_an_empty_path_list_grant_no_state() {
+        let default = claims(AccessibleRooms::All, Rights::default());
+        for claims in [default, syncing(&[("*", false)]), with_state_paths(&[])] {
+            assert_eq!(entry_access(&claims, "a"), (false, false));
+            assert!(!may_list(&claims, "") && !may_list(&claims, "a/") && !claims.may_read_any_entry());
+        }
+    }
+
+    #[test]
+    fn first_matching_state_path_decides_access_to_a_key() {
+        let claims =
+            with_state_paths(&[("locks/main", true), ("locks/*", false), ("config/*", true), ("config/a", false)]);
+        for (key, expected) in [
+            ("locks/main", (true, false)),
+            ("locks/main/a", (true, true)),
+            ("locks/", (true, true)),
+            ("config/a", (true, false)),
+            ("locks", (false, false)),
+            ("Locks/a", (false, false)),
+        ] {
+            assert_eq!(entry_access(&claims, key), expected, "{key}");
+        }
+    }
+
+    #[test]
+    fn exact_state_path_grants_its_key_but_not_the_prefix_with_the_same_text() {
+        let claims = with_state_paths(&[("phase", false)]);
+        assert_eq!(entry_access(&claims, "phase"), (true, true));
+        assert_eq!(entry_access(&claims, "phase2"), (false, false));
+        assert!(claims.may_read_any_entry() && !may_list(&claims, "phase"));
+    }
+
+    #[test]
+    fn prefix_is_readable_only_if_one_state_path_covers_all_its_keys() {
+        let claims = with_state_paths(&[("config/main", false), ("config/*", true)]);
+        for prefix in ["config/", "config/main", "config/a/b"] {
+            assert!(may_list(&claims, prefix), "{prefix}");
+        }
+        for prefix in ["", "c", "config", "other/", "*"] {
+            assert!(!may_list(&claims, prefix), "{prefix}");
+        }
+    }
+
     #[test]
     fn roles_round_trip_through_strings() {
         for role in [Role::User, Role::Agent, Role::Tool] {

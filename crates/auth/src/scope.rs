@@ -245,6 +245,31 @@ mod tests {
     }
 
     #[test]
+    fn state_section_without_paths_grants_all_keys_and_a_null_section_grants_none() {
+        for all in [r#"{"state": {}}"#, r#"{"state": {"paths": null}}"#] {
+            assert_eq!(rights(all), Rights { state: PathRights::All, ..Default::default() });
+        }
+        assert_eq!(rights(r#"{"state": null}"#), Rights::default());
+    }
+
+    #[test]
+    fn all_state_rights_round_trip_through_json() {
+        let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
+        let some = vec![granted("locks/main", true), granted("locks/*", false)];
+        for state in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
+            let rights = Rights { state, ..Default::default() };
+            let json = serde_json::to_string(&ApiScope::of(&rights)).expect("plain JSON");
+            assert_eq!(self::rights(&json), rights, "{json}");
+        }
+    }
+
+    #[test]
+    fn state_section_with_misspelled_paths_is_refused_with_the_name_of_the_field() {
+        let error = serde_json::from_str::<ApiScope>(r#"{"state": {"pahts": []}}"#).expect_err("an unknown field");
+        assert!(error.to_string().contains("pahts"), "{error}");
+    }
+
+    #[test]
     fn scope_with_invalid_queue_name_gives_no_rights() {
         let scope: ApiScope = serde_json::from_str(r#"{"queues": {"send": ["a/b"]}}"#).expect("a scope");
         assert_eq!(scope.rights(), None);

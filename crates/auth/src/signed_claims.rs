@@ -191,6 +191,10 @@ mod tests {
                 queues: QueueRights { send: only, receive: Queues::All, list: false },
                 messaging: MessagingRights { broadcast: false, list: true, send: false, read: true },
                 sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
+                state: PathRights::Paths(vec![
+                    GrantedPath { pattern: "locks/main".into(), read_only: true },
+                    GrantedPath { pattern: "locks/*".into(), read_only: false },
+                ]),
             },
             expires: NOW.plus_ms(3_600_000),
         }
@@ -205,6 +209,8 @@ mod tests {
             Claims { rights: Rights::default(), ..claims() },
             Claims { rights: Rights { sync: PathRights::All, ..Rights::default() }, ..claims() },
             Claims { rights: Rights { sync: PathRights::Paths(vec![]), ..Rights::default() }, ..claims() },
+            Claims { rights: Rights { state: PathRights::All, ..Rights::default() }, ..claims() },
+            Claims { rights: Rights { state: PathRights::Paths(vec![]), ..Rights::default() }, ..claims() },
             Claims { role: Role::User, ..claims() },
             Claims {
                 rights: Rights {
@@ -219,6 +225,15 @@ mod tests {
             let header = claims_header_value(&SECRET, &claims, NOW);
             assert_eq!(BASE64_STANDARD_NO_PAD.decode(header), Ok(signed));
         }
+    }
+
+    /// A gateway of version 0.1.0 does not send the field `state`.
+    #[test]
+    fn claims_without_the_state_field_grant_no_state() {
+        let mut message = to_wire(&claims(), NOW);
+        message.rights.as_mut().expect("rights").state = None;
+        let rights = from_wire(message).expect("valid claims").rights;
+        assert_eq!(rights, Rights { state: PathRights::None, ..claims().rights });
     }
 
     #[test]

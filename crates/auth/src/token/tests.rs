@@ -38,6 +38,7 @@ fn spec() -> TokenSpec {
             queues: QueueRights { send: Queues::All, receive: Queues::None, list: true },
             messaging: MessagingRights { broadcast: false, list: true, send: true, read: false },
             sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
+            state: PathRights::Paths(vec![GrantedPath { pattern: "locks/*".into(), read_only: false }]),
         },
         lifetime: HOUR,
     }
@@ -68,6 +69,7 @@ fn minted_token_has_the_requested_claims() {
         spec(),
         TokenSpec { rooms: AccessibleRooms::All, rights: Rights::admin(), ..spec() },
         TokenSpec { rights: Rights::default(), ..spec() },
+        TokenSpec { rights: Rights { state: PathRights::All, ..Rights::default() }, ..spec() },
         TokenSpec { role: Role::Agent, ..spec() },
         TokenSpec { role: Role::Tool, rights: Rights { sync: PathRights::All, ..Rights::default() }, ..spec() },
     ] {
@@ -103,6 +105,45 @@ fn token_created_by_another_library_is_accepted() {
 fn token_without_grants_has_no_rights() {
     let claims = verify(&hs256(&claims_without_grants()), &keys(), NOW).expect("a valid token");
     assert_eq!((claims.rooms, claims.rights, claims.role), (AccessibleRooms::All, Rights::default(), Role::User));
+}
+
+fn verify_with_api_scope(scope: Value) -> Result<Claims, TokenError> {
+    verify(&hs256(&changed("grants", json!([{"name": "api", "scope": scope}]))), &keys(), NOW)
+}
+
+#[test]
+fn token_with_a_state_section_grants_only_its_paths() {
+    let scope = json!({"state": {"paths": [{"path": "config/*", "read_only": true}, {"path": "locks/*"}]}});
+    let claims = verify_with_api_scope(scope).expect("a valid token");
+    for (key, expected) in [("config/a", (true, false)), ("locks/a", (true, true)), ("other", (false, false))] {
+        let key = key.parse().expect("a key");
+        assert_eq!((claims.may_read_entry(&key), claims.may_write_entry(&key)), expected, "{key}");
+    }
+    assert!(claims.may_read_prefix(&"config/".parse().expect("a prefix")));
+    assert!(!claims.may_read_prefix(&"".parse().expect("a prefix")));
+    assert!(!claims.may_open_any_document());
+}
+
+#[test]
+fn token_with_only_the_sections_of_version_0_1_0_grants_no_state() {
+    let scope = json!({"rooms": {"write": true}, "queues": {}, "messaging": {}, "sync": {}});
+    let claims = verify_with_api_scope(scope).expect("a valid token");
+    assert!(claims.may_open_any_document() && !claims.may_read_any_entry());
+}
+
+#[test]
+fn token_with_a_misspelled_or_malformed_state_section_is_rejected() {
+    for section in [
+        json!({"path": [{"path": "locks/*"}]}),
+        json!({"keys": ["locks/*"]}),
+        json!({"read_only": true}),
+        json!({"paths": ["locks/*"]}),
+        json!({"paths": [{"read_only": true}]}),
+        json!([{"path": "locks/*"}]),
+        json!(true),
+    ] {
+        assert_eq!(verify_with_api_scope(json!({"state": section})), Err(TokenError::Invalid), "{section}");
+    }
 }
 
 #[test]
