@@ -155,7 +155,7 @@ fn server_streams_have_the_fields_needed_to_resume() {
         found.map(|field| (field.number(), field.r#type(), field.oneof_index.is_some()))
     };
     let methods = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
-    let mut resumable = 0;
+    let mut resumable = Vec::new();
     for method in methods.filter(|method| method.server_streaming() && !method.client_streaming()) {
         let (request, response) = (find(method.input_type()), find(method.output_type()));
         assert_eq!(field(response, "revision"), Some((2, Type::Uint64, false)), "{}", response.name());
@@ -166,10 +166,10 @@ fn server_streams_have_the_fields_needed_to_resume() {
         assert_eq!(response.field.len(), 1 + body.len(), "{}", response.name());
         if let Some(after) = field(request, "after_revision") {
             assert_eq!(after, (2, Type::Uint64, false), "{}", request.name());
-            resumable += 1;
+            resumable.push(method.name());
         }
     }
-    assert!(resumable >= 3);
+    assert!(resumable.len() >= 4 && resumable.contains(&"WatchEntries"), "{resumable:?}");
     assert_eq!(field(find(".Subscribe"), "after_revision"), Some((2, Type::Uint64, false)));
 }
 
@@ -240,11 +240,13 @@ fn comment_of_a_method_names_its_scope() {
                 let scope = match rules.scope {
                     Scope::None | Scope::ByRequest => continue,
                     Scope::SyncRead | Scope::SyncWrite => "sync".to_owned(),
+                    Scope::StateRead | Scope::StateWrite => "state".to_owned(),
                     scope => scope.as_str_name().trim_start_matches("SCOPE_").to_lowercase().replace('_', "."),
                 };
                 let comment = comment(&file, &[FILE_SERVICE, service_index, SERVICE_METHOD, index]);
                 assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
-                assert_eq!(comment.contains("read-only"), rules.scope == Scope::SyncWrite, "{}", method.name());
+                let needs_write_access = matches!(rules.scope, Scope::SyncWrite | Scope::StateWrite);
+                assert_eq!(comment.contains("read-only"), needs_write_access, "{}", method.name());
             }
         }
     }

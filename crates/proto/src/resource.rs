@@ -259,7 +259,15 @@ mod tests {
         }
 
         #[test]
-        fn subscribed_resource_round_trips_through_text(rest in "(/(messages|ephemeral|participants|documents/[a-z/.]{1,9}))?") {
+        fn entry_path_round_trips_through_text(room in "[a-z0-9]{1,63}", key in "(state/)?[a-zä/.* ]{1,40}") {
+            let path = EntryPath { room: room.parse().expect("a room"), key: key.parse().expect("a key") };
+            prop_assert_eq!(path.to_string(), format!("rooms/{room}/state/{key}"));
+            prop_assert_eq!(path.to_string().parse(), Ok(path.clone()));
+            prop_assert_eq!(room_of(&path.to_string()), Ok(path.room));
+        }
+
+        #[test]
+        fn subscribed_resource_round_trips_through_text(rest in "(/(messages|ephemeral|participants|state|documents/[a-z/.]{1,9}))?") {
             let text = format!("rooms/a{rest}");
             if let Ok(subscribed) = text.parse::<SubscribedResource>() {
                 prop_assert_eq!(subscribed.to_string(), text.clone());
@@ -306,5 +314,24 @@ mod tests {
             assert!(matches!(name.parse::<SubscribedResource>(), Err(ResourceError::Name(_))), "{name}");
         }
         assert!(matches!("rooms/a/participants/b/c".parse::<ParticipantPath>(), Err(ResourceError::Name(_))));
+    }
+
+    #[test]
+    fn entry_path_of_the_wrong_form_or_with_an_invalid_key_is_refused() {
+        for form in ["rooms/a", "rooms/a/state", "rooms/a/states/b", "rooms/a/documents/b"] {
+            assert_eq!(form.parse::<EntryPath>(), Err(ResourceError::Form { expected: ENTRY_FORM }), "{form}");
+        }
+        for key in ["", "a\nb", &"x".repeat(513)] {
+            let refused = format!("rooms/a/state/{key}").parse::<EntryPath>();
+            assert!(matches!(refused, Err(ResourceError::Name(NameError { field: "key", .. }))), "{refused:?}");
+        }
+    }
+
+    #[test]
+    fn subscription_names_the_whole_state_and_never_a_key() {
+        assert_eq!("rooms/a/state".parse(), Ok(SubscribedResource::State("a".parse().expect("a room"))));
+        for form in ["rooms/a/state/", "rooms/a/state/b"] {
+            assert!(matches!(form.parse::<SubscribedResource>(), Err(ResourceError::Form { .. })), "{form}");
+        }
     }
 }

@@ -155,4 +155,37 @@ mod tests {
             assert!(bad.parse::<DocumentPath>().is_err(), "{bad}");
         }
     }
+
+    #[test]
+    fn keys_and_prefixes_allow_any_text_up_to_512_bytes() {
+        for good in ["a", "game/phase", "/", "a//b/", "../a", " ", "a*", &"x".repeat(512), &"ä".repeat(256)] {
+            assert_eq!(good.parse::<EntryKey>().expect("a key").as_str(), good);
+            assert_eq!(good.parse::<KeyPrefix>().expect("a prefix").as_str(), good);
+        }
+    }
+
+    #[test]
+    fn key_or_prefix_with_control_characters_or_above_512_bytes_is_refused_with_its_field() {
+        for bad in ["\0", "a\nb", "a\t", "\u{7f}", "\u{85}", &"x".repeat(513), &"ä".repeat(257)] {
+            assert_eq!(bad.parse::<EntryKey>().map_err(|error| error.field), Err("key"));
+            assert_eq!(bad.parse::<KeyPrefix>().map_err(|error| error.field), Err("prefix"));
+        }
+    }
+
+    #[test]
+    fn empty_text_is_a_prefix_but_not_a_key() {
+        assert!("".parse::<KeyPrefix>().is_ok() && "".parse::<EntryKey>().is_err());
+    }
+
+    #[test]
+    fn prefix_matches_the_keys_that_start_with_its_text() {
+        let key = "game/phase".parse().expect("a key");
+        let matches = |prefix: &str| prefix.parse::<KeyPrefix>().expect("a prefix").matches(&key);
+        for prefix in ["", "g", "game/", "game/phase"] {
+            assert!(matches(prefix), "{prefix}");
+        }
+        for prefix in ["Game", "phase", "game/*", "game/phase/"] {
+            assert!(!matches(prefix), "{prefix}");
+        }
+    }
 }
