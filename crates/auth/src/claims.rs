@@ -112,7 +112,7 @@ pub struct GrantedPath {
 /// A pattern for the document paths that a token may access: an exact path, or a prefix followed by `*`.
 ///
 /// Patterns are compared as text, and document paths are always canonical (no empty, `.` or `..` segments). A pattern
-/// that contains such a segment therefore matches nothing.
+/// that contains such a segment therefore matches no document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PathPattern {
     Exact(String),

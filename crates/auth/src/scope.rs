@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use conclave_types::QueueName;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
 
@@ -21,7 +22,7 @@ pub(crate) struct ApiScope {
     messaging: Option<MessagingSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     sync: Option<SyncSection>,
-    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "state_section_from_object")]
     state: Option<StateSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
@@ -70,7 +71,22 @@ struct SyncSection {
 #[serde(deny_unknown_fields)]
 struct StateSection {
     #[serde(default)]
-    paths: Option<Vec<PathGrant>>,
+    paths: Option<Vec<KeyGrant>>,
+}
+
+/// Has the form of [`PathGrant`], but refuses unknown fields: a misspelled `read_only` would otherwise allow writes.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct KeyGrant {
+    path: String,
+    #[serde(default)]
+    read_only: bool,
+}
+
+/// Accepts only a JSON object. Serde also reads a struct from an array, and `[]` would then grant all keys.
+fn state_section_from_object<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<StateSection>, D::Error> {
+    let object = Option::<serde_json::Map<String, serde_json::Value>>::deserialize(deserializer)?;
+    object.map(|object| serde_json::from_value(object.into()).map_err(D::Error::custom)).transpose()
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -115,16 +131,12 @@ impl ApiScope {
             rooms: rooms.unwrap_or_default(),
             queues,
             messaging: messaging.unwrap_or_default(),
-            sync: self
-                .sync
-                .as_ref()
-                .map(|section| path_rights_from_grants(section.paths.as_deref()))
-                .unwrap_or_default(),
-            state: self
-                .state
-                .as_ref()
-                .map(|section| path_rights_from_grants(section.paths.as_deref()))
-                .unwrap_or_default(),
+            sync: self.sync.as_ref().map_or(PathRights::None, |section| {
+                path_rights_from_grants(&section.paths, |grant| (&grant.path, grant.read_only))
+            }),
+            state: self.state.as_ref().map_or(PathRights::None, |section| {
+                path_rights_from_grants(&section.paths, |grant| (&grant.path, grant.read_only))
+            }),
         })
     }
 
@@ -144,8 +156,16 @@ impl ApiScope {
                 send,
                 read: receive,
             }),
-            sync: section_for_path_rights(&rights.sync, |paths| SyncSection { paths }),
-            state: section_for_path_rights(&rights.state, |paths| StateSection { paths }),
+            sync: section_for_path_rights(
+                &rights.sync,
+                |path, read_only| PathGrant { path, read_only },
+                |paths| SyncSection { paths },
+            ),
+            state: section_for_path_rights(
+                &rights.state,
+                |path, read_only| KeyGrant { path, read_only },
+                |paths| StateSection { paths },
+            ),
             admin: rights.admin.then_some(AdminSection {}),
         }
     }
@@ -170,16 +190,20 @@ fn queues_to_names(queues: &Queues) -> Option<Vec<String>> {
     }
 }
 
-fn path_rights_from_grants(grants: Option<&[PathGrant]>) -> PathRights {
-    let granted = |grant: &PathGrant| GrantedPath { pattern: grant.path.as_str().into(), read_only: grant.read_only };
+fn path_rights_from_grants<G>(grants: &Option<Vec<G>>, path_and_read_only: fn(&G) -> (&str, bool)) -> PathRights {
+    let granted = |(path, read_only): (&str, bool)| GrantedPath { pattern: path.into(), read_only };
     match grants {
         None => PathRights::All,
-        Some(paths) => PathRights::Paths(paths.iter().map(granted).collect()),
+        Some(paths) => PathRights::Paths(paths.iter().map(path_and_read_only).map(granted).collect()),
     }
 }
 
-fn section_for_path_rights<S>(rights: &PathRights, section: fn(Option<Vec<PathGrant>>) -> S) -> Option<S> {
-    let grant = |granted: &GrantedPath| PathGrant { path: granted.pattern.to_string(), read_only: granted.read_only };
+fn section_for_path_rights<G, S>(
+    rights: &PathRights,
+    new_grant: fn(String, bool) -> G,
+    section: fn(Option<Vec<G>>) -> S,
+) -> Option<S> {
+    let grant = |granted: &GrantedPath| new_grant(granted.pattern.to_string(), granted.read_only);
     match rights {
         PathRights::None => None,
         PathRights::All => Some(section(None)),

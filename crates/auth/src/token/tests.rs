@@ -140,6 +140,8 @@ fn token_with_a_misspelled_or_malformed_state_section_is_rejected() {
         json!({"paths": ["locks/*"]}),
         json!({"paths": [{"read_only": true}]}),
         json!([{"path": "locks/*"}]),
+        json!([]),
+        json!({"paths": [{"path": "locks/*", "readonly": true}]}),
         json!(true),
     ] {
         assert_eq!(verify_with_api_scope(json!({"state": section})), Err(TokenError::Invalid), "{section}");
