@@ -65,7 +65,10 @@ pub(crate) fn remove_expired(
         let entry: Entry = load(&state.overlay, &state.keys.entry(room, &key))?
             .ok_or_else(|| damaged(Entry::NAME, "missing for a key of the expiry index"))?;
         budget.spend_item(entry.value.len());
+        let changes_before = state.state_header(room)?.changes;
         remove(state, room, &key, &entry, EntryChange::Expired)?;
+        // Recording the removal may have deleted many old change records, especially after their limit was lowered.
+        budget.spend(changes_before.saturating_sub(state.state_header(room)?.changes) as usize);
     }
     budget.spend(1);
     let mut header = state.state_header(room)?;

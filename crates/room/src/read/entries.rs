@@ -23,7 +23,7 @@ pub struct StateView<'a, R: TableReads + ?Sized> {
     pub revision: Revision,
 }
 
-/// Limits on the results of one read. A read returns its first result even if that exceeds them.
+/// Limits on the results of one read. A read always gets past its first record, even if that record exceeds them.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadLimits {
     pub count: usize,

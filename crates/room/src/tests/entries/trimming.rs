@@ -101,6 +101,19 @@ fn expiries_displace_older_changes() {
 }
 
 #[test]
+fn changes_deleted_during_an_expiry_count_towards_the_work_limit_of_advance() {
+    let mut shard = Shard::with_room();
+    shard.write_numbered_entries(4_000, |key| expiring_after(100, put_entry(key, "")));
+    shard.run(limit_changes(10));
+    let before = shard.state_header();
+    shard.wait(100);
+    shard.run(advance(512));
+    let after = shard.state_header();
+    assert_eq!((before.entries - after.entries, before.changes - after.changes), (1, 1_023));
+    audit(&shard.tables);
+}
+
+#[test]
 fn after_the_limit_is_lowered_each_write_deletes_at_most_1024_changes() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(3_000, |key| put_entry(key, ""));
