@@ -81,6 +81,9 @@ pub struct Outcome {
     pub faults: BTreeMap<String, u64>,
     /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
+    /// Counts of the events of key-value state, such as expired entries.
+    #[serde(default)]
+    pub state_events: BTreeMap<String, u64>,
     /// Digest of everything that was sent between nodes.
     pub digest: u64,
     pub writes: u64,
@@ -104,6 +107,7 @@ impl Outcome {
             simulated: Duration::ZERO,
             faults: BTreeMap::new(),
             operations: BTreeMap::new(),
+            state_events: BTreeMap::new(),
             digest: 0,
             writes: 0,
             bytes: 0,
@@ -124,8 +128,12 @@ impl Outcome {
     }
 
     pub fn record_history(&mut self, history: History) {
-        for (kind, outcomes) in &Tally::of(&history).operations {
+        let tally = Tally::of(&history);
+        for (kind, outcomes) in &tally.operations {
             self.operations.insert((*kind).to_owned(), [outcomes.ok, outcomes.refused, outcomes.unknown]);
+        }
+        for event in Tally::STATE_EVENTS {
+            self.state_events.insert(event.to_owned(), tally.sights.get(event).copied().unwrap_or_default());
         }
         self.history = Some(history);
     }

@@ -29,6 +29,7 @@ mod queues;
 mod reads;
 mod rooms;
 mod sessions;
+mod state;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,7 @@ pub enum Verdict {
 type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
-pub const INVARIANTS: [(&str, Check); 17] = [
+pub const INVARIANTS: [(&str, Check); 22] = [
     ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
@@ -79,6 +80,11 @@ pub const INVARIANTS: [(&str, Check); 17] = [
     ("documents converge", documents::check),
     ("documents are linearizable", linearizable::check),
     ("rooms are linearizable, with conditions", rooms::check),
+    ("each change of an entry comes from one write", state::writes::check),
+    ("reads of entries return the latest change", state::reads::check),
+    ("a condition fails only if it does not hold", state::conditions::check),
+    ("watchers get each change of an entry once", state::watchers::check),
+    ("an expired entry is gone for all readers at once", state::expiry::check),
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.

@@ -6,6 +6,7 @@
 
 mod queue;
 mod rare_call;
+mod state;
 pub mod value;
 
 use std::fs::File;
@@ -19,6 +20,7 @@ pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
 pub use rare_call::{RareCall, RareOperation, RareOutcome};
+pub use state::{ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, KeptChanges, Watch, WatchSpan};
 pub use value::{Value, Values, tokens};
 
 /// Format identifier stored in each history file.
@@ -42,6 +44,8 @@ pub struct History {
     pub transcripts: Vec<Transcript>,
     #[serde(default)]
     pub consumptions: Vec<Consumption>,
+    #[serde(default)]
+    pub watches: Vec<Watch>,
     pub faults: Vec<Fault>,
     /// The final state of each room.
     pub endings: Vec<Ending>,
@@ -50,7 +54,7 @@ pub struct History {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
     /// Number of the workload task (actor) that made the call. An actor makes one call at a time, except when it posts
-    /// a burst of messages.
+    /// a burst of messages, or reads a lock while renewing it.
     pub actor: u32,
     /// The session that carried the operation; `None` for a unary call.
     pub session: Option<u32>,
@@ -114,6 +118,13 @@ pub enum Call {
         document: u16,
     },
     ListDocuments,
+    WriteEntry(EntryWrite),
+    GetEntry {
+        key: String,
+    },
+    ListEntries {
+        prefix: String,
+    },
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -129,6 +140,8 @@ pub enum Outcome {
     Ok { revision: u64, answer: Answer },
     /// The operation was rejected and certainly had no effect.
     Refused { reason: String },
+    /// A write of an entry had no effect, because the entry had this revision; 0 means that it was absent.
+    ConditionFailed { entry_revision: u64 },
     /// The operation may have taken effect: it timed out, the stream was lost, or the cluster reported an unknown
     /// outcome.
     Unknown { why: String },
@@ -158,6 +171,18 @@ pub enum Answer {
     /// A document's tokens.
     Holds {
         values: Values,
+    },
+    /// An entry's value after an addition.
+    Added {
+        sum: i64,
+    },
+    Deleted {
+        /// False if the entry was absent already.
+        existed: bool,
+    },
+    /// The entries that a get or a listing found.
+    Entries {
+        entries: Vec<Entry>,
     },
 }
 
@@ -217,6 +242,8 @@ pub struct Ending {
     #[serde(default)]
     pub dead_letters: Vec<DeadLetter>,
     pub copies: Vec<DocumentCopy>,
+    #[serde(default)]
+    pub entry_changes: KeptChanges,
 }
 
 /// One reader's final copy of a document.
@@ -240,6 +267,7 @@ impl History {
             rare_operations: Vec::new(),
             transcripts: Vec::new(),
             consumptions: Vec::new(),
+            watches: Vec::new(),
             faults: Vec::new(),
             endings: Vec::new(),
         }
@@ -253,6 +281,10 @@ impl History {
     /// Returns the operations of a room, in invocation order.
     pub fn of_room(&self, room: usize) -> impl Iterator<Item = &Operation> {
         self.operations.iter().filter(move |operation| operation.room == room)
+    }
+
+    pub fn watches_of_room(&self, room: usize) -> impl Iterator<Item = &Watch> {
+        self.watches.iter().filter(move |watch| watch.room == room)
     }
 }
 
@@ -283,6 +315,7 @@ impl Operation {
             (Call::Post { again, .. }, Some(_)) => !again,
             (Call::Send { values, .. }, Some(Answer::Sent { duplicates, .. })) => duplicates.len() < values.len(),
             (Call::Push { .. }, Some(_)) => true,
+            (Call::WriteEntry(_), Some(answer)) => !matches!(answer, Answer::Deleted { existed: false }),
             (Call::Ack { .. } | Call::Nack { .. }, Some(Answer::Acked { results })) => {
                 results.contains(&AckResult::Acked)
             }
@@ -299,7 +332,7 @@ impl Operation {
         }
     }
 
-    /// Returns true if the call writes something new that readers can see.
+    /// Returns true if the call writes something new to the room's log, a queue or a document.
     pub fn is_write(&self) -> bool {
         matches!(self.call, Call::Post { again: false, .. } | Call::Send { .. } | Call::Push { .. })
     }
@@ -319,6 +352,11 @@ impl Call {
         }
     }
 
+    /// Returns true if the call writes or reads the room's key-value state.
+    pub fn is_on_state(&self) -> bool {
+        matches!(self, Call::WriteEntry(_) | Call::GetEntry { .. } | Call::ListEntries { .. })
+    }
+
     /// Returns the name of the call's kind, for reports.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -336,6 +374,11 @@ impl Call {
             Call::ListQueues => "list queues",
             Call::DescribeDocument { .. } => "describe document",
             Call::ListDocuments => "list documents",
+            Call::WriteEntry(EntryWrite { action: EntryAction::Put(_), .. }) => "put entry",
+            Call::WriteEntry(EntryWrite { action: EntryAction::Add(_), .. }) => "add to entry",
+            Call::WriteEntry(EntryWrite { action: EntryAction::Delete, .. }) => "delete entry",
+            Call::GetEntry { .. } => "get entry",
+            Call::ListEntries { .. } => "list entries",
         }
     }
 }

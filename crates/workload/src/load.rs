@@ -1,4 +1,5 @@
-//! The workload of every fault test: writers, consumers, editors, readers and log subscribers in several rooms.
+//! The workload of every fault test: writers, consumers, editors, readers, log subscribers and users of key-value
+//! state in several rooms.
 //!
 //! Each of these is an actor: a task that a timer wakes at a fixed interval. On each such turn the actor makes one
 //! request or a small burst, and records the outcome. A request without a reply is recorded as *unknown*, never as
@@ -23,6 +24,7 @@ mod recorder;
 mod reply;
 mod rich_sender;
 mod sender;
+mod state;
 mod stream_consumer;
 
 use std::sync::Arc;
@@ -122,6 +124,9 @@ impl Workload {
             let actor = workload.actor(0, &stopped);
             workload.actors.spawn(rare_operations::run(actor, RARE_ROOM.to_owned()));
         }
+        for room in 0..workload.load.rooms.len() {
+            workload.start_state_actors(room, &stopped);
+        }
         Ok(workload)
     }
 
@@ -216,6 +221,16 @@ impl Workload {
         for document in 0..DOCUMENTS {
             self.copies.push(tokio::spawn(listeners::keep_open(actor(self), document)));
         }
+    }
+
+    /// Starts the actors that use the key-value state of one room.
+    fn start_state_actors(&mut self, room: usize, stopped: &watch::Receiver<bool>) {
+        let actor = |workload: &Workload| workload.actor(room, stopped);
+        self.actors.spawn(state::use_by_calls(actor(self)));
+        self.actors.spawn(state::use_in_session(actor(self)));
+        self.actors.spawn(state::renew_lock_at_expiry(actor(self)));
+        self.actors.spawn(state::watchers::watch_by_stream(actor(self)));
+        self.actors.spawn(state::watchers::watch_in_session(actor(self)));
     }
 
     fn actor(&self, room: usize, stopped: &watch::Receiver<bool>) -> Actor {

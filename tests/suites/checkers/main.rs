@@ -3,6 +3,7 @@
 //! Also checks that every guarantee in `docs/guarantees.md` names an existing test.
 
 mod falsify;
+mod falsify_state;
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_tests::alone::with_cluster;
-use conclave_workload::checks::{Demand, Verdict, verify_history};
+use conclave_workload::checks::{Demand, Tally, Verdict, verify_history, violations};
 use conclave_workload::history::{Answer, Call, History, Operation, Outcome};
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
@@ -18,6 +19,8 @@ use conclave_workload::patience::eventually;
 const ROOMS: usize = 2;
 /// Required number of operations of each kind. The load reaches it in a few seconds.
 const OPERATIONS: u64 = 40;
+/// Required number of events of each kind in key-value state, such as expiries and snapshots after gaps.
+const STATE_EVENTS: u64 = 2;
 
 /// Runs the load on a cluster without faults and returns the history.
 async fn healthy_run(clients: Vec<Client>) -> Result<History> {
@@ -25,8 +28,12 @@ async fn healthy_run(clients: Vec<Client>) -> Result<History> {
     let workload = Workload::start(clients, load).await?;
     let (recorder, demand) = (workload.recorder(), Demand::new(OPERATIONS));
     eventually("a load that has done something", || async {
-        let lacking = demand.missing_operations(&recorder.tally());
+        let tally = recorder.tally();
+        let lacking = demand.missing_operations(&tally);
         ensure!(lacking.is_empty(), "{lacking:?}");
+        for event in Tally::STATE_EVENTS {
+            ensure!(tally.sights.get(event).is_some_and(|count| *count >= STATE_EVENTS), "too rare: {event}");
+        }
         Ok(())
     })
     .await?;
@@ -49,6 +56,12 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
             falsify(&mut falsified).with_context(|| format!("the run has nothing to falsify: {what}"))?;
             let verdict = verify_history(&falsified, &demand);
             ensure!(matches!(verdict, Verdict::Violations(..)), "not caught: {what}");
+        }
+        for (what, invariant, falsify) in falsify_state::ALL {
+            let mut falsified = history.clone();
+            falsify(&mut falsified).with_context(|| format!("the run has nothing to falsify: {what}"))?;
+            let found = violations(&falsified);
+            ensure!(found.iter().any(|violation| violation.invariant == invariant), "not caught: {what}: {found:?}");
         }
         let alarming = cluster.lock().await.panics();
         ensure!(alarming.is_empty(), "{alarming:?}");

@@ -5,16 +5,19 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::options::Options;
+use conclave_workload::checks::Tally;
 use conclave_workload::history::RareCall;
 
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
-/// A sweep with at least this many seeds must cover every fault kind. A smaller one may miss a kind by chance.
+/// A sweep with at least this many seeds must cover every fault kind and every event of key-value state. A smaller one
+/// may miss some by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
 /// Additional operations that a sweep must cover. They are not in `RareCall::KINDS`, and a single run need not perform
 /// them.
-const OPERATIONS: [&str; 3] = ["get queue", "list queues", "list documents"];
+const OPERATIONS: [&str; 6] =
+    ["get queue", "list queues", "list documents", "add to entry", "delete entry", "list entries"];
 
 /// Returns the operations that must be acknowledged at least once in a sweep.
 fn operations() -> impl Iterator<Item = &'static str> {
@@ -34,6 +37,7 @@ pub struct Summary {
     pub faults: BTreeMap<String, u64>,
     /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
+    pub state_events: BTreeMap<String, u64>,
     /// Per cluster size: number of runs, simulated seconds and real seconds.
     pub speeds: BTreeMap<usize, (usize, f64, f64)>,
     /// Combined statistics of the lease expiry runs.
@@ -57,6 +61,7 @@ impl Summary {
             took,
             faults: BTreeMap::new(),
             operations: BTreeMap::new(),
+            state_events: BTreeMap::new(),
             speeds: BTreeMap::new(),
             expired: outcomes.iter().filter_map(|outcome| outcome.expired).reduce(Expired::and),
             missing: Vec::new(),
@@ -64,6 +69,9 @@ impl Summary {
         for outcome in outcomes {
             for (kind, faults) in &outcome.faults {
                 *summary.faults.entry(kind.clone()).or_default() += faults;
+            }
+            for (event, count) in &outcome.state_events {
+                *summary.state_events.entry(event.clone()).or_default() += count;
             }
             for (kind, counts) in &outcome.operations {
                 let sums = summary.operations.entry(kind.clone()).or_default();
@@ -92,6 +100,11 @@ impl Summary {
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
+            for event in Tally::STATE_EVENTS {
+                if self.state_events.get(event).copied().unwrap_or_default() == 0 {
+                    missing.push(format!("no {event}"));
+                }
+            }
         }
         let never = operations().filter(|kind| self.operations.get(*kind).is_none_or(|counts| counts[0] == 0));
         missing.extend(never.map(|kind| format!("no acknowledged operation {kind:?}")));
@@ -137,6 +150,8 @@ impl fmt::Display for Summary {
         }
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         writeln!(f, "faults: {}", faults.join(", "))?;
+        let events: Vec<String> = self.state_events.iter().map(|(event, count)| format!("{event} {count}")).collect();
+        writeln!(f, "state: {}", events.join(", "))?;
         let operations = self
             .operations
             .iter()
@@ -157,7 +172,8 @@ mod tests {
     fn outcome(seed: u64, finding: Finding) -> Outcome {
         let plan = Plan::new(seed, Duration::from_secs(60), None);
         let operations = operations().map(|kind| (kind.to_owned(), [1, 0, 0])).collect();
-        Outcome { finding, operations, ..Outcome::new(&plan) }
+        let state_events = Tally::STATE_EVENTS.into_iter().map(|event| (event.to_owned(), 1)).collect();
+        Outcome { finding, operations, state_events, ..Outcome::new(&plan) }
     }
 
     #[test]

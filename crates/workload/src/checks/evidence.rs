@@ -1,9 +1,9 @@
 //! Checks that a run had enough activity. A run proves nothing about a fault or operation that never occurred in it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::history::{Answer, Call, DeadLetterReason, History, Operation, Outcome, RareOutcome};
+use crate::history::{Answer, Call, ChangeKind, DeadLetterReason, History, Operation, Outcome, RareOutcome};
 
 /// Outcome counts for one kind of operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -37,6 +37,11 @@ pub struct Demand {
 
 /// Name under which acknowledged large items are counted.
 const LARGE: &str = "large item";
+/// Names under which the events of key-value state are counted.
+const WATCHED_CHANGE: &str = "change of an entry received by a watcher";
+const EXPIRED_ENTRY: &str = "expired entry";
+const SNAPSHOT_AFTER_GAP: &str = "snapshot after a gap";
+const ENTRY_FOUND_GONE: &str = "conditional write that found its entry gone";
 
 impl Demand {
     /// Operations that every workload performs.
@@ -44,10 +49,13 @@ impl Demand {
 
     /// Less frequent operations. Each must be acknowledged a twentieth as often as `Demand::operations` requires for
     /// the common ones.
-    pub const RARE: [&str; 4] = ["post again", "nack", "reject", "extend"];
+    pub const RARE: [&str; 6] = ["post again", "nack", "reject", "extend", "put entry", "get entry"];
 
     /// Queue events that a run must observe. Each has the same minimum count as the operations in `Demand::RARE`.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
+
+    /// Events of key-value state that a run must observe, as often as the queue events.
+    pub const OBSERVED_STATE_EVENTS: [&str; 2] = [WATCHED_CHANGE, EXPIRED_ENTRY];
 
     pub fn new(operations: u64) -> Demand {
         Demand { operations, large_items: 0, faults: Vec::new(), faults_in_all: 0 }
@@ -86,9 +94,8 @@ impl Demand {
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.missing_operations(tally);
         let rare = self.operations.div_ceil(20);
-        for (sight, wanted) in
-            Demand::OBSERVED_EVENTS.map(|sight| (sight, rare)).into_iter().chain([(LARGE, self.large_items)])
-        {
+        let events = Demand::OBSERVED_EVENTS.into_iter().chain(Demand::OBSERVED_STATE_EVENTS);
+        for (sight, wanted) in events.map(|sight| (sight, rare)).chain([(LARGE, self.large_items)]) {
             let seen = tally.sights.get(sight).copied().unwrap_or_default();
             if seen < wanted {
                 missing.push(format!("{sight}: seen {seen} times, wanted are {wanted}"));
@@ -119,13 +126,16 @@ impl Demand {
 }
 
 impl Tally {
+    /// Names of all counted events of key-value state. A short run may lack some of them.
+    pub const STATE_EVENTS: [&str; 4] = [WATCHED_CHANGE, EXPIRED_ENTRY, SNAPSHOT_AFTER_GAP, ENTRY_FOUND_GONE];
+
     pub fn of(history: &History) -> Tally {
         let mut tally = Tally::default();
         for operation in &history.operations {
             let outcomes = tally.operations.entry(operation.call.kind()).or_default();
             match operation.outcome {
                 Outcome::Ok { .. } => outcomes.ok += 1,
-                Outcome::Refused { .. } => outcomes.refused += 1,
+                Outcome::Refused { .. } | Outcome::ConditionFailed { .. } => outcomes.refused += 1,
                 Outcome::Unknown { .. } => outcomes.unknown += 1,
             }
         }
@@ -138,6 +148,7 @@ impl Tally {
             }
         }
         tally.see(history);
+        tally.count_state_events(history);
         for fault in &history.faults {
             *tally.faults.entry(fault.kind.clone()).or_default() += 1;
         }
@@ -162,6 +173,26 @@ impl Tally {
             see("dead letter", 1);
             see("dead letter, rejected", usize::from(letter.reason == DeadLetterReason::Rejected));
         }
+    }
+
+    fn count_state_events(&mut self, history: &History) {
+        let spans = || history.watches.iter().flat_map(|watch| watch.spans.iter().map(|span| (watch.room, span)));
+        let watched = spans().map(|(room, span)| (room, &span.changes));
+        let kept = history.endings.iter().map(|ending| &ending.entry_changes.changes).enumerate();
+        let mut expiries = BTreeSet::new();
+        for (room, changes) in watched.chain(kept) {
+            let expired = changes.iter().filter(|change| change.kind == ChangeKind::Expired);
+            expiries.extend(expired.map(|change| (room, change.revision)));
+        }
+        let found_entry_gone =
+            |operation: &&Operation| matches!(operation.outcome, Outcome::ConditionFailed { entry_revision: 0 });
+        let counts = [
+            (WATCHED_CHANGE, spans().map(|(_, span)| span.changes.len()).sum::<usize>()),
+            (EXPIRED_ENTRY, expiries.len()),
+            (SNAPSHOT_AFTER_GAP, spans().filter(|(_, span)| span.gap_after.is_some()).count()),
+            (ENTRY_FOUND_GONE, history.operations.iter().filter(found_entry_gone).count()),
+        ];
+        self.sights.extend(counts.map(|(event, count)| (event, count as u64)));
     }
 
     pub fn all(&self) -> u64 {
@@ -209,7 +240,7 @@ mod tests {
     use super::super::builder::{HistoryBuilder, delivery, done, post, unknown, value};
     use super::super::{Verdict, verify_history};
     use super::*;
-    use crate::history::{Fault, ItemOptions};
+    use crate::history::{EntryChange, Fault, ItemOptions, Watch, WatchSpan};
 
     #[test]
     fn empty_run_is_not_enough_evidence() {
@@ -231,6 +262,26 @@ mod tests {
             assert!(sights(&bare, what), "{what}");
             assert!(!sights(&full, what), "{what}");
         }
+    }
+
+    #[test]
+    fn run_without_use_of_state_is_not_enough_evidence() {
+        let history = HistoryBuilder::begin().end();
+        let missing = Demand::new(1).missing(&history, &Tally::of(&history));
+        for what in ["put entry", "get entry", WATCHED_CHANGE, EXPIRED_ENTRY] {
+            assert!(missing.iter().any(|lacks| lacks.starts_with(what)), "{what}: {missing:?}");
+        }
+    }
+
+    #[test]
+    fn expiry_that_two_watchers_received_is_counted_once() {
+        let expiry = EntryChange { revision: 3, time_ms: 0, key: "lock".to_owned(), kind: ChangeKind::Expired };
+        let watch = |gap_after| Watch {
+            spans: vec![WatchSpan { gap_after, changes: vec![expiry.clone()], ..WatchSpan::default() }],
+            ..Watch::default()
+        };
+        let tally = Tally::of(&History { watches: vec![watch(None), watch(Some(1))], ..HistoryBuilder::begin().end() });
+        assert_eq!([WATCHED_CHANGE, EXPIRED_ENTRY, SNAPSHOT_AFTER_GAP].map(|event| tally.sights[event]), [2, 1, 1]);
     }
 
     #[test]

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Call, History, Operation, Outcome};
+use crate::history::{Answer, Call, History, Operation, Outcome};
 
 pub fn check_real_time_order(history: &History, room: usize) -> Vec<String> {
     let operations: Vec<&Operation> = history.of_room(room).collect();
@@ -65,15 +65,28 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
 
 /// Describes an operation for a violation message.
 pub fn told(operation: &Operation) -> String {
-    let values: Vec<String> = operation.values().iter().map(|value| format!(" {value}")).collect();
+    let subject: String = match &operation.call {
+        Call::WriteEntry(write) => format!(" {write}"),
+        Call::GetEntry { key } => format!(" {key}"),
+        Call::ListEntries { prefix } => format!(" under {prefix:?}"),
+        _ => operation.values().iter().map(|value| format!(" {value}")).collect(),
+    };
     let outcome = match &operation.outcome {
+        Outcome::Ok { revision, answer: Answer::Added { sum } } => format!("got revision {revision} and sum {sum}"),
+        Outcome::Ok { revision, answer: Answer::Deleted { existed: false } } => {
+            format!("found no entry at revision {revision}")
+        }
         Outcome::Ok { revision, .. } => format!("got revision {revision}"),
         Outcome::Refused { reason } => format!("was refused with {reason}"),
+        Outcome::ConditionFailed { entry_revision: 0 } => "failed because the entry was absent".to_owned(),
+        Outcome::ConditionFailed { entry_revision } => {
+            format!("failed because the entry had revision {entry_revision}")
+        }
         Outcome::Unknown { why } => format!("is unknown ({why})"),
     };
     let answered = operation.answered.map_or_else(|| "never".to_owned(), |at| format!("{:.3} s", at as f64 / 1e6));
     let (kind, actor, invoked) = (operation.call.kind(), operation.actor, operation.invoked as f64 / 1e6);
-    format!("{kind}{} of actor {actor} ({invoked:.3} s to {answered}) {outcome}", values.concat())
+    format!("{kind}{subject} of actor {actor} ({invoked:.3} s to {answered}) {outcome}")
 }
 
 #[cfg(test)]

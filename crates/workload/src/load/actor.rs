@@ -100,7 +100,7 @@ impl Actor {
             Ok(Err(error)) => {
                 let outcome = outcome_of(&error);
                 let told =
-                    if matches!(outcome, Outcome::Refused { .. }) { CallResult::Refused } else { CallResult::Unknown };
+                    if matches!(outcome, Outcome::Unknown { .. }) { CallResult::Unknown } else { CallResult::Refused };
                 (outcome, told)
             }
         };

@@ -4,8 +4,10 @@
 //! the history too. Then each room is read in full: its log, its documents, and the messages that subscribers missed.
 //! Documents are read both by readers that stayed open during the run and by new ones.
 //!
-//! A write that timed out earlier may still be applied during this phase. The room's revision then changes, and the
-//! room is read again.
+//! The entries of the room's key-value state and their kept changes are read last.
+//!
+//! A write that timed out earlier may still be applied during this phase, and an entry may expire. The room's revision
+//! then changes, and the room is read again.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,7 +26,7 @@ use super::listeners::Copy;
 use super::queues::{QUEUES, dead_letters};
 use super::recorder::Recorder;
 use super::reply::CallResult;
-use super::{DOCUMENTS, document_name, queue_name};
+use super::{DOCUMENTS, document_name, queue_name, state};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
 use crate::news::root_text_from_json;
@@ -56,7 +58,10 @@ pub async fn read(
         let transcripts: Vec<_> = transcripts.iter_mut().filter(|transcript| transcript.room == room).collect();
         let copies: Vec<_> = copies.iter_mut().filter(|copy| copy.room == room).collect();
         let ending = read_room(client, room, &name, transcripts, copies).await;
-        endings.push(Ending { left_in_queues, dead_letters, ..ending.with_context(|| format!("read {name} back"))? });
+        let ending = ending.with_context(|| format!("read {name} back"))?;
+        let entry_changes = state::read_back(&final_actor(client, recorder, room, &name)).await;
+        let entry_changes = entry_changes.with_context(|| format!("read the state of {name} back"))?;
+        endings.push(Ending { left_in_queues, dead_letters, entry_changes, ..ending });
     }
     Ok((transcripts, endings))
 }
@@ -74,19 +79,7 @@ pub async fn drain(
     name: &str,
     queues: Range<u16>,
 ) -> Result<Vec<u64>> {
-    let (_running, stopped) = watch::channel(false);
-    let number = recorder.next_actor();
-    let actor = Actor {
-        number,
-        room,
-        name: name.to_owned(),
-        client: client.clone(),
-        recorder: recorder.clone(),
-        dice: Dice::new(u64::from(number)),
-        sizes: Sizes::new(0, 0),
-        stopped,
-        pace: pace(WAIT),
-    };
+    let actor = final_actor(client, recorder, room, name);
     let mut left = Vec::new();
     for queue in queues {
         let until = Instant::now() + DRAIN_WITHIN;
@@ -98,6 +91,22 @@ pub async fn drain(
         left.push(size);
     }
     Ok(left)
+}
+
+/// Returns an actor that records the calls of this phase. It takes no turns, because the workload has stopped.
+fn final_actor(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
+    let number = recorder.next_actor();
+    Actor {
+        number,
+        room,
+        name: name.to_owned(),
+        client: client.clone(),
+        recorder: recorder.clone(),
+        dice: Dice::new(u64::from(number)),
+        sizes: Sizes::new(0, 0),
+        stopped: watch::channel(true).1,
+        pace: pace(WAIT),
+    }
 }
 
 async fn all_dead_letters(client: &Client, room: &str) -> Result<Vec<DeadLetter>> {

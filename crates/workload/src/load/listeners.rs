@@ -14,6 +14,7 @@ use conclave_types::YjsClient;
 
 use super::actor::Actor;
 use super::document_name;
+use super::reply::denies_earlier_revision;
 use crate::history::{DocumentCopy, LoggedMessage, Transcript, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
@@ -125,8 +126,7 @@ impl Transcript {
 
     /// Records the error as an interruption if it means that the server has lost a revision that it sent earlier.
     fn record_lost_revision_error(&mut self, error: &ClientError) {
-        let code = error.code;
-        if [tonic::Code::OutOfRange, tonic::Code::NotFound, tonic::Code::DataLoss].contains(&code) {
+        if denies_earlier_revision(error) {
             self.breaks.push(format!("after {}: {error}", self.complete_to));
         }
     }

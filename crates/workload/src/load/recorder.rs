@@ -13,7 +13,7 @@ use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
     Call, Consumption, Fault, History, Operation, Outcome, QueueRules, RareCall, RareOperation, RareOutcome,
-    StreamDelivery,
+    StreamDelivery, Watch,
 };
 
 pub struct Recorder {
@@ -32,6 +32,10 @@ pub struct Open(usize);
 /// Handle to a streaming consumer's record in the history.
 #[derive(Debug)]
 pub struct Consuming(usize);
+
+/// Handle to the record of a watcher of key-value state in the history.
+#[derive(Debug)]
+pub struct Watching(usize);
 
 impl Recorder {
     /// Creates a recorder whose timestamps count from now.
@@ -107,6 +111,18 @@ impl Recorder {
     /// Records a delivery that a consumer received through its stream.
     pub fn hand(&self, consuming: &Consuming, handed: StreamDelivery) {
         self.lock().consumptions[consuming.0].handed.push(handed);
+    }
+
+    /// Registers a watcher of key-value state before it opens its first stream.
+    pub fn begin_watch(&self, watcher: u32, room: usize) -> Watching {
+        let mut history = self.lock();
+        history.watches.push(Watch { watcher, room, ..Watch::default() });
+        Watching(history.watches.len() - 1)
+    }
+
+    /// Changes a watcher's record. `update` runs while the history is locked, so it must not call the recorder.
+    pub fn update_watch(&self, watching: &Watching, update: impl FnOnce(&mut Watch)) {
+        update(&mut self.lock().watches[watching.0]);
     }
 
     /// Records the invocation of one of the less frequent operations.

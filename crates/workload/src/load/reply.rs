@@ -25,6 +25,9 @@ impl<T> CallResult<T> {
 /// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. If an operation that
 /// took effect were recorded as rejected, the checker would wrongly report its data as a violation.
 pub fn outcome_of(error: &ClientError) -> Outcome {
+    if let Some(entry_revision) = revision_in(error, ErrorReason::ConditionFailed) {
+        return Outcome::ConditionFailed { entry_revision };
+    }
     let named = error.reason.map_or_else(|| format!("{:?}", error.code), reason_name);
     let refused_by_code = matches!(
         error.code,
@@ -46,6 +49,16 @@ pub fn outcome_of(error: &ClientError) -> Outcome {
         Some(_) if refused_by_code => Outcome::Refused { reason: named },
         Some(_) => Outcome::Unknown { why: named },
     }
+}
+
+/// Returns the revision that an error names, if the error has this reason.
+pub fn revision_in(error: &ClientError, reason: ErrorReason) -> Option<u64> {
+    error.metadata.get("revision").filter(|_| error.reason == Some(reason))?.parse().ok()
+}
+
+/// True if the error of a resumed stream means that the server has lost a revision that it sent earlier.
+pub fn denies_earlier_revision(error: &ClientError) -> bool {
+    [Code::OutOfRange, Code::NotFound, Code::DataLoss].contains(&error.code)
 }
 
 /// Returns the reason's name as it appears in gRPC statuses and the API documentation.
@@ -81,5 +94,13 @@ mod tests {
         for reason in [ErrorReason::RoomNotFound, ErrorReason::NotApplied, ErrorReason::NeedSync] {
             assert!(matches!(outcome(ApiError::new(reason, "")), Outcome::Refused { .. }), "{reason:?}");
         }
+    }
+
+    #[test]
+    fn failed_condition_and_unavailable_feature_have_no_effect() {
+        let failed = outcome(ApiError::new(ErrorReason::ConditionFailed, "").with("revision", 7_u64));
+        assert_eq!(failed, Outcome::ConditionFailed { entry_revision: 7 });
+        let early = outcome(ApiError::new(ErrorReason::NotYetAvailable, ""));
+        assert_eq!(early, Outcome::Refused { reason: "NOT_YET_AVAILABLE".to_owned() });
     }
 }

@@ -1,0 +1,130 @@
+//! Builds small histories of a single key for testing the checks of state. Operations are sequential, and the shard's
+//! clock stands still until an entry expires.
+
+use super::writes::effect;
+use crate::checks::builder::HistoryBuilder;
+use crate::history::{
+    Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, KeptChanges, Outcome, Watch,
+    WatchSpan,
+};
+
+pub const KEY: &str = "key";
+pub const TTL_MS: u64 = 100;
+
+#[derive(Clone, Default)]
+pub struct StateBuilder {
+    operations: Vec<(Call, Outcome)>,
+    changes: Vec<EntryChange>,
+    watches: Vec<Watch>,
+    kept_after: u64,
+    time_ms: u64,
+}
+
+pub fn put(value: i64) -> EntryWrite {
+    EntryWrite { action: EntryAction::Put(value), ..delete() }
+}
+
+pub fn add(delta: i64) -> EntryWrite {
+    EntryWrite { action: EntryAction::Add(delta), ..delete() }
+}
+
+pub fn delete() -> EntryWrite {
+    EntryWrite { key: KEY.to_owned(), action: EntryAction::Delete, ttl_ms: None, if_revision: None }
+}
+
+pub fn if_at(revision: u64, write: EntryWrite) -> EntryWrite {
+    EntryWrite { if_revision: Some(revision), ..write }
+}
+
+pub fn with_ttl(write: EntryWrite) -> EntryWrite {
+    EntryWrite { ttl_ms: Some(TTL_MS), ..write }
+}
+
+impl StateBuilder {
+    pub fn begin() -> StateBuilder {
+        StateBuilder::default()
+    }
+
+    /// Appends an acknowledged write and its change, whether or not its condition holds.
+    pub fn write(self, write: EntryWrite, revision: u64) -> StateBuilder {
+        let changed = self.change(write.clone(), revision);
+        let answer = match write.action {
+            EntryAction::Put(_) => Answer::Done,
+            EntryAction::Add(_) => Answer::Added { sum: changed.stored_at(revision).unwrap().value.unwrap() },
+            EntryAction::Delete => Answer::Deleted { existed: true },
+        };
+        changed.call(write, Outcome::Ok { revision, answer })
+    }
+
+    /// Appends a write without a change.
+    pub fn call(mut self, write: EntryWrite, outcome: Outcome) -> StateBuilder {
+        self.operations.push((Call::WriteEntry(write), outcome));
+        self
+    }
+
+    /// Appends a write whose condition fails.
+    pub fn fail(self, write: EntryWrite, entry_revision: u64) -> StateBuilder {
+        self.call(write, Outcome::ConditionFailed { entry_revision })
+    }
+
+    /// Appends the change that a write makes, without an operation.
+    pub fn change(self, write: EntryWrite, revision: u64) -> StateBuilder {
+        let kind = effect(&write, self.stored_at(revision), revision, self.time_ms).expect("the write makes a change");
+        self.push_change(kind, revision)
+    }
+
+    /// Advances the shard's clock by one time to live, and appends the expiry of the entry.
+    pub fn expire(mut self, revision: u64) -> StateBuilder {
+        self.time_ms += TTL_MS;
+        self.push_change(ChangeKind::Expired, revision)
+    }
+
+    /// Appends a get at `revision` that returns the entry written at `entry_revision`, or no entry.
+    pub fn get(self, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
+        self.read(Call::GetEntry { key: KEY.to_owned() }, revision, entry_revision)
+    }
+
+    /// Like `get`, for a listing.
+    pub fn list(self, prefix: &str, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
+        self.read(Call::ListEntries { prefix: prefix.to_owned() }, revision, entry_revision)
+    }
+
+    /// Adds a correct watcher of all keys. Its snapshot arrives before the first operation.
+    pub fn watcher(mut self, snapshot_revision: u64, complete_to: u64) -> StateBuilder {
+        let is_received = |change: &&EntryChange| (snapshot_revision + 1..=complete_to).contains(&change.revision);
+        let changes = self.changes.iter().filter(is_received).cloned().collect();
+        let snapshot = self.stored_at(snapshot_revision).into_iter().cloned().collect();
+        let span = WatchSpan { snapshot_revision, snapshot, changes, complete_to, ..WatchSpan::default() };
+        self.watches.push(Watch { spans: vec![span], ..Watch::default() });
+        self
+    }
+
+    /// Makes the room keep only the changes after `revision` at the end of the run.
+    pub fn drop_changes_up_to(self, revision: u64) -> StateBuilder {
+        StateBuilder { kept_after: revision, ..self }
+    }
+
+    pub fn end(self) -> History {
+        let StateBuilder { operations, mut changes, watches, kept_after, .. } = self;
+        let append = |builder: HistoryBuilder, (call, outcome)| builder.then(call, outcome);
+        let mut history = operations.into_iter().fold(HistoryBuilder::begin(), append).end();
+        changes.retain(|change| change.revision > kept_after);
+        history.endings[0].entry_changes = KeptChanges { after_revision: kept_after, changes };
+        History { watches, ..history }
+    }
+
+    fn read(mut self, call: Call, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
+        let entries = entry_revision.map(|written| self.stored_at(written).unwrap().clone()).into_iter().collect();
+        self.operations.push((call, Outcome::Ok { revision, answer: Answer::Entries { entries } }));
+        self
+    }
+
+    fn push_change(mut self, kind: ChangeKind, revision: u64) -> StateBuilder {
+        self.changes.push(EntryChange { revision, time_ms: self.time_ms, key: KEY.to_owned(), kind });
+        self
+    }
+
+    fn stored_at(&self, revision: u64) -> Option<&Entry> {
+        self.changes.iter().rfind(|change| change.revision <= revision)?.entry()
+    }
+}

@@ -1,0 +1,132 @@
+//! Checks *a condition fails only if it does not hold*.
+//!
+//! The error names the revision of the entry, but not that of the room. So the check requires that the entry had the
+//! named revision, or was absent, at some revision that the room can have had during the call.
+
+use super::bounds::RevisionBounds;
+use super::timeline::Timeline;
+use crate::checks::order::told;
+use crate::history::{Call, Entry, EntryWrite, History, Operation, Outcome};
+
+pub fn check(history: &History, room: usize) -> Vec<String> {
+    let (timeline, bounds) = (Timeline::of(history, room), RevisionBounds::of(history, room));
+    let check_one = |failure: FailedCondition<'_>| {
+        let reason = failure.contradiction(&timeline, &bounds)?;
+        let (lowest, highest) = bounds.during(failure.operation);
+        Some(format!("{} between revisions {lowest} and {highest}, although {reason}", told(failure.operation)))
+    };
+    FailedCondition::all(history, room).filter_map(check_one).collect()
+}
+
+pub(super) struct FailedCondition<'a> {
+    pub operation: &'a Operation,
+    write: &'a EntryWrite,
+    /// The revision of the entry according to the error; 0 if the entry was absent.
+    pub entry_revision: u64,
+}
+
+impl<'a> FailedCondition<'a> {
+    pub fn all(history: &'a History, room: usize) -> impl Iterator<Item = FailedCondition<'a>> {
+        history.of_room(room).filter_map(|operation| match (&operation.call, &operation.outcome) {
+            (Call::WriteEntry(write), Outcome::ConditionFailed { entry_revision }) => {
+                Some(FailedCondition { operation, write, entry_revision: *entry_revision })
+            }
+            _ => None,
+        })
+    }
+
+    /// Describes the fact that contradicts the error, if there is one.
+    fn contradiction(&self, timeline: &Timeline<'_>, bounds: &RevisionBounds) -> Option<String> {
+        let (key, named) = (&self.write.key, self.entry_revision);
+        if self.write.if_revision.is_none_or(|revision| revision == named) {
+            return Some("the write is allowed in that case".to_owned());
+        }
+        if named == 0 {
+            let entry = self.entry_that_must_have_expired(timeline, bounds)?;
+            return entry.expire_time_ms.is_none().then(|| format!("the room has {entry}"));
+        }
+        let (lowest, highest) = bounds.during(self.operation);
+        let is_written = match timeline.changes.get(&named) {
+            Some(change) => change.key == *key && change.entry().is_some(),
+            None => !timeline.is_complete(named - 1, named),
+        };
+        if !is_written || named > highest {
+            return Some("no write of the entry had that revision then".to_owned());
+        }
+        let replaced_by = timeline.next_change(key, named).filter(|change| change.revision <= lowest)?;
+        Some(format!("{replaced_by} came before"))
+    }
+
+    /// Returns the entry whose expiry is the only explanation for the error.
+    ///
+    /// There is such an entry if the error reports an absent entry, although one was stored during the whole call. Only
+    /// the last stored entry can have expired, because the write that replaced an earlier one would have recorded its
+    /// expiry first.
+    pub fn entry_that_must_have_expired<'t>(
+        &self,
+        timeline: &Timeline<'t>,
+        bounds: &RevisionBounds,
+    ) -> Option<&'t Entry> {
+        let (key, (lowest, highest)) = (&self.write.key, bounds.during(self.operation));
+        if self.entry_revision != 0 || !timeline.is_complete(lowest, highest) {
+            return None;
+        }
+        let mut stored = timeline.stored_at(key, lowest).ok()??;
+        let mut after = lowest;
+        while let Some(change) = timeline.next_change(key, after).filter(|change| change.revision <= highest) {
+            (stored, after) = (change.entry()?, change.revision);
+        }
+        Some(stored)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::builder::{StateBuilder, delete, if_at, put, with_ttl};
+    use super::*;
+
+    fn violations(builder: StateBuilder) -> usize {
+        check(&builder.end(), 0).len()
+    }
+
+    fn written() -> StateBuilder {
+        StateBuilder::begin().write(put(1), 2).write(put(2), 4)
+    }
+
+    #[test]
+    fn failure_that_names_the_present_revision_is_valid() {
+        assert_eq!(violations(written().fail(if_at(2, put(3)), 4).fail(if_at(0, put(4)), 4).write(put(5), 5)), 0);
+        assert_eq!(violations(written().write(delete(), 5).fail(if_at(4, put(3)), 0)), 0);
+    }
+
+    #[test]
+    fn failure_of_a_condition_that_holds_or_of_a_write_without_one_is_a_violation() {
+        assert_eq!(violations(written().fail(if_at(4, put(3)), 4)), 1);
+        assert_eq!(violations(written().fail(put(3), 4)), 1);
+    }
+
+    #[test]
+    fn failure_that_names_a_replaced_unwritten_or_later_revision_is_a_violation() {
+        for named in [2, 3, 5] {
+            assert_eq!(violations(written().fail(if_at(4, put(3)), named).write(put(5), 5)), 1, "{named}");
+        }
+    }
+
+    #[test]
+    fn failure_may_name_a_change_that_no_reply_has_shown_yet() {
+        assert_eq!(violations(written().change(put(7), 5).fail(if_at(4, put(3)), 5).get(5, Some(5))), 0);
+        assert_eq!(violations(written().change(delete(), 5).fail(if_at(4, put(3)), 0).write(put(5), 6)), 0);
+    }
+
+    #[test]
+    fn stored_entry_counts_as_absent_only_with_a_time_to_live() {
+        assert_eq!(violations(written().fail(if_at(4, put(3)), 0).get(4, Some(4))), 1);
+        assert_eq!(violations(written().write(with_ttl(put(3)), 5).fail(if_at(5, put(4)), 0).get(5, None)), 0);
+    }
+
+    #[test]
+    fn failure_among_dropped_changes_is_not_compared_with_them() {
+        let builder = written().fail(if_at(2, put(3)), 4).write(delete(), 5).fail(if_at(4, put(4)), 0);
+        assert_eq!(violations(builder.write(put(5), 6).drop_changes_up_to(5)), 0);
+    }
+}

@@ -1,0 +1,159 @@
+//! Checks *reads of entries return the latest change*: a get, a listing or a watcher's snapshot has exactly the entries
+//! that are stored at its revision.
+//!
+//! The exception is an entry with a time to live. A read may lack it, because an expired entry is absent before its
+//! removal gets a revision. [`expiry`](super::expiry) checks the consequences of such a read.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::or_nothing;
+use super::timeline::Timeline;
+use crate::checks::order::told;
+use crate::history::{Answer, Call, Entry, History, Operation, WatchSpan};
+
+pub fn check(history: &History, room: usize) -> Vec<String> {
+    let timeline = Timeline::of(history, room);
+    let mut found = Vec::new();
+    for read in Read::all(history, room) {
+        let is_sorted = read.entries.is_sorted_by(|first, second| first.key < second.key);
+        if !is_sorted || !read.entries.iter().all(|entry| read.selects(&entry.key)) {
+            found.push(format!("{read}: its keys are repeated, out of order or not requested"));
+        }
+        for (returned, stored) in read.returned_and_stored(&timeline) {
+            let may_have_expired = returned.is_none() && stored.is_some_and(|entry| entry.expire_time_ms.is_some());
+            if returned != stored && !may_have_expired {
+                found.push(format!(
+                    "{read}: it has {} where the room has {}",
+                    or_nothing(returned),
+                    or_nothing(stored)
+                ));
+            }
+        }
+    }
+    found
+}
+
+/// A successful get or listing, or a watcher's snapshot.
+pub(super) struct Read<'a> {
+    source: Source<'a>,
+    pub invoked: u64,
+    pub answered: u64,
+    revision: u64,
+    pub entries: &'a [Entry],
+}
+
+enum Source<'a> {
+    Operation(&'a Operation),
+    Snapshot { watcher: u32, span: &'a WatchSpan },
+}
+
+impl<'a> Read<'a> {
+    pub fn all(history: &'a History, room: usize) -> Vec<Read<'a>> {
+        let mut reads: Vec<Read<'a>> = history.of_room(room).filter_map(Read::of_operation).collect();
+        for watch in history.watches_of_room(room) {
+            reads.extend(watch.spans.iter().map(|span| Read {
+                source: Source::Snapshot { watcher: watch.watcher, span },
+                invoked: span.opened,
+                answered: span.received,
+                revision: span.snapshot_revision,
+                entries: &span.snapshot,
+            }));
+        }
+        reads
+    }
+
+    fn of_operation(operation: &'a Operation) -> Option<Read<'a>> {
+        let Answer::Entries { entries } = operation.answer()? else { return None };
+        let (invoked, answered, revision) = (operation.invoked, operation.answered?, operation.revision()?);
+        Some(Read { source: Source::Operation(operation), invoked, answered, revision, entries })
+    }
+
+    fn selects(&self, key: &str) -> bool {
+        match self.source {
+            Source::Snapshot { span, .. } => key.starts_with(&span.prefix),
+            Source::Operation(operation) => match &operation.call {
+                Call::GetEntry { key: requested } => key == requested,
+                Call::ListEntries { prefix } => key.starts_with(prefix),
+                _ => false,
+            },
+        }
+    }
+
+    /// Returns, for each selected key, the entry that the read returned and the entry that was stored at the read's
+    /// revision. Leaves out the keys whose latest change is not known.
+    pub fn returned_and_stored(&self, timeline: &Timeline<'a>) -> Vec<(Option<&'a Entry>, Option<&'a Entry>)> {
+        let entries = self.entries;
+        let keys: BTreeSet<&str> = timeline.keys().chain(entries.iter().map(|entry| entry.key.as_str())).collect();
+        let compare = |key: &str| {
+            let stored = timeline.stored_at(key, self.revision).ok()?;
+            Some((entries.iter().find(|entry| entry.key == key), stored))
+        };
+        keys.into_iter().filter(|key| self.selects(key)).filter_map(compare).collect()
+    }
+}
+
+impl fmt::Display for Read<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.source {
+            Source::Operation(operation) => f.write_str(&told(operation)),
+            Source::Snapshot { watcher, span } => {
+                let (opened, received) = (span.opened as f64 / 1e6, span.received as f64 / 1e6);
+                write!(f, "the snapshot of {:?} at revision {}", span.prefix, span.snapshot_revision)?;
+                write!(f, " for watcher {watcher} ({opened:.3} s to {received:.3} s)")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::builder::{StateBuilder, delete, put, with_ttl};
+    use super::*;
+
+    fn violations(builder: StateBuilder) -> usize {
+        check(&builder.end(), 0).len()
+    }
+
+    fn written() -> StateBuilder {
+        StateBuilder::begin().write(put(1), 2).write(put(2), 4).write(delete(), 6)
+    }
+
+    #[test]
+    fn read_with_the_entry_at_its_revision_is_valid() {
+        let read = written().get(1, None).get(2, Some(2)).get(3, Some(2)).list("", 5, Some(4)).list("k", 6, None);
+        assert_eq!(violations(read.list("other/", 5, None).watcher(5, 9)), 0);
+    }
+
+    #[test]
+    fn stale_early_missing_or_deleted_entry_is_a_violation() {
+        for (revision, entry) in [(4, Some(2)), (3, Some(4)), (4, None), (6, Some(4)), (1, Some(2))] {
+            assert_eq!(violations(written().get(revision, entry)), 1, "{entry:?} at {revision}");
+            assert_eq!(violations(written().list("", revision, entry)), 1, "{entry:?} at {revision}");
+        }
+    }
+
+    #[test]
+    fn entry_outside_the_prefix_is_a_violation() {
+        assert_eq!(violations(written().list("other/", 5, Some(4))), 1);
+    }
+
+    #[test]
+    fn snapshot_that_differs_from_the_state_at_its_revision_is_a_violation() {
+        let mut history = written().watcher(3, 3).end();
+        history.watches[0].spans[0].snapshot_revision = 4;
+        assert_eq!(check(&history, 0).len(), 1);
+    }
+
+    #[test]
+    fn entry_with_a_time_to_live_may_be_absent_before_its_removal_but_not_present_after_it() {
+        let expired = || StateBuilder::begin().write(with_ttl(put(1)), 1).expire(5);
+        assert_eq!(violations(expired().get(2, Some(1)).get(3, None)), 0);
+        assert_eq!(violations(expired().get(5, Some(1))), 1);
+    }
+
+    #[test]
+    fn read_among_dropped_changes_is_not_checked() {
+        assert_eq!(violations(written().get(5, Some(4)).drop_changes_up_to(4)), 0);
+    }
+}

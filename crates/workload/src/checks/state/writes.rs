@@ -1,0 +1,207 @@
+//! Checks *each change of an entry comes from one write*.
+//!
+//! An acknowledged write must be the change at its revision, and its condition, sum, version and expiry time must
+//! follow from the previous change. Every other change is an expiry, or needs its own write with an unknown outcome. So
+//! no acknowledged write is lost, no refused write has an effect, and no write is applied twice.
+
+use std::collections::BTreeSet;
+
+use super::bounds::RevisionBounds;
+use super::or_nothing;
+use super::timeline::Timeline;
+use crate::checks::order::told;
+use crate::history::{Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, Operation};
+
+type Write<'a> = (&'a Operation, &'a EntryWrite);
+
+pub fn check(history: &History, room: usize) -> Vec<String> {
+    let (timeline, bounds) = (Timeline::of(history, room), RevisionBounds::of(history, room));
+    let writes: Vec<Write<'_>> = history
+        .of_room(room)
+        .filter_map(|operation| match &operation.call {
+            Call::WriteEntry(write) => Some((operation, write)),
+            _ => None,
+        })
+        .collect();
+    let (mut found, mut acknowledged) = (Vec::new(), BTreeSet::new());
+    for (operation, write) in &writes {
+        found.extend(check_acknowledged(&timeline, operation, write));
+        acknowledged.extend(operation.revision().filter(|_| operation.made_a_revision()));
+    }
+    let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
+    // Conditional writes are tried first. Such a delete can explain only one change, and an unconditional delete that
+    // is left over can still explain any later deletion.
+    unknown.sort_by_key(|(_, write)| write.if_revision.is_none());
+    for change in timeline.changes.values() {
+        if change.kind == ChangeKind::Expired || acknowledged.contains(&change.revision) {
+            continue;
+        }
+        let Ok(previous) = timeline.stored_before(change) else { continue };
+        let cause = unknown.iter().position(|(operation, write)| {
+            explains(write, previous, change) && bounds.lowest_at(operation.invoked) < change.revision
+        });
+        match cause {
+            Some(index) => {
+                unknown.remove(index);
+            }
+            None => found.push(describe_unexplained(&writes, previous, change)),
+        }
+    }
+    found
+}
+
+/// Compares a write with the change at its revision. Returns `None` also if the write was not acknowledged.
+fn check_acknowledged(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
+    let revision = operation.revision()?;
+    if !operation.made_a_revision() {
+        // A delete of an absent entry. It first removes an expired entry, so no entry may be stored afterwards.
+        let stored = timeline.stored_at(&write.key, revision).ok().flatten();
+        let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;
+        return (!is_valid).then(|| format!("{}, where the room has {}", told(operation), or_nothing(stored)));
+    }
+    let Some(change) = timeline.changes.get(&revision) else {
+        let is_lost = timeline.is_complete(revision.saturating_sub(1), revision);
+        return is_lost.then(|| format!("{}, and the room has no change there", told(operation)));
+    };
+    if let Some(Answer::Added { sum }) = operation.answer()
+        && change.entry().and_then(|entry| entry.value) != Some(*sum)
+    {
+        return Some(format!("{}, where the room has {change}", told(operation)));
+    }
+    let previous = timeline.stored_before(change).ok()?;
+    (!explains(write, previous, change))
+        .then(|| format!("{}, where the room has {change}, after {}", told(operation), or_nothing(previous)))
+}
+
+/// True if `write`, applied to the entry `previous`, causes exactly `change`.
+fn explains(write: &EntryWrite, previous: Option<&Entry>, change: &EntryChange) -> bool {
+    write.key == change.key
+        && write.if_revision.is_none_or(|revision| revision == previous.map_or(0, |previous| previous.revision))
+        && effect(write, previous, change.revision, change.time_ms).as_ref() == Some(&change.kind)
+}
+
+/// Returns the change that a write makes at this revision and time if its condition holds; `None` if it makes none.
+pub(super) fn effect(write: &EntryWrite, previous: Option<&Entry>, revision: u64, time_ms: u64) -> Option<ChangeKind> {
+    let new_expire_time_ms = write.ttl_ms.map(|ttl_ms| time_ms + ttl_ms);
+    let (value, expire_time_ms) = match (write.action, previous) {
+        (EntryAction::Delete, _) => return previous.map(|_| ChangeKind::Deleted),
+        (EntryAction::Put(value), _) | (EntryAction::Add(value), None) => (value, new_expire_time_ms),
+        (EntryAction::Add(delta), Some(previous)) => {
+            (previous.value?.checked_add(delta)?, new_expire_time_ms.or(previous.expire_time_ms))
+        }
+    };
+    Some(ChangeKind::Written(Entry {
+        key: write.key.clone(),
+        value: Some(value),
+        revision,
+        create_revision: previous.map_or(revision, |previous| previous.create_revision),
+        version: previous.map_or(1, |previous| previous.version + 1),
+        expire_time_ms,
+    }))
+}
+
+/// Describes a change that no write explains, with the put or add that has the same number.
+fn describe_unexplained(writes: &[Write<'_>], previous: Option<&Entry>, change: &EntryChange) -> String {
+    let value = change.entry().and_then(|entry| entry.value);
+    let previous_value = previous.and_then(|previous| previous.value).unwrap_or(0);
+    let has_same_number = |write: &EntryWrite| match write.action {
+        EntryAction::Put(number) => value == Some(number),
+        EntryAction::Add(delta) => value == Some(previous_value.saturating_add(delta)),
+        EntryAction::Delete => false,
+    };
+    let similar = writes.iter().find(|(_, write)| write.key == change.key && has_same_number(write));
+    let similar = similar.map(|(operation, _)| format!("; its number is that of {}", told(operation)));
+    format!("no write explains {change}, after {}{}", or_nothing(previous), similar.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::builder::{StateBuilder, add, delete, if_at, put, with_ttl};
+    use super::*;
+    use crate::checks::builder::{done, refused, unknown};
+    use crate::history::Outcome;
+
+    fn violations(builder: StateBuilder) -> usize {
+        check(&builder.end(), 0).len()
+    }
+
+    fn nothing_deleted(revision: u64) -> Outcome {
+        Outcome::Ok { revision, answer: Answer::Deleted { existed: false } }
+    }
+
+    #[test]
+    fn writes_that_follow_from_the_previous_change_are_valid() {
+        let builder = StateBuilder::begin().write(if_at(0, put(1)), 2).write(if_at(2, put(2)), 5).write(delete(), 6);
+        let builder = builder.call(delete(), nothing_deleted(7)).write(with_ttl(add(3)), 8).write(add(4), 9);
+        assert_eq!(violations(builder.expire(11).write(if_at(0, add(5)), 12)), 0);
+    }
+
+    #[test]
+    fn acknowledged_write_without_a_change_is_a_violation_unless_the_room_dropped_it() {
+        let lost = || StateBuilder::begin().call(put(1), done(2));
+        assert_eq!(violations(lost()), 1);
+        assert_eq!(violations(lost().drop_changes_up_to(2)), 0);
+        assert_eq!(violations(lost().watcher(1, 3).drop_changes_up_to(2)), 1, "a watcher would have received it");
+        assert_eq!(violations(lost().change(put(7), 2)), 1, "another value has its revision");
+    }
+
+    #[test]
+    fn write_that_succeeds_against_its_condition_is_a_violation() {
+        let written = || StateBuilder::begin().write(put(1), 1).write(put(2), 2);
+        assert_eq!(violations(written().write(if_at(1, put(3)), 3)), 1);
+        assert_eq!(violations(written().write(if_at(0, put(3)), 3)), 1);
+        assert_eq!(violations(written().write(with_ttl(put(3)), 3).expire(4).write(if_at(3, put(4)), 5)), 1);
+    }
+
+    #[test]
+    fn wrong_sum_in_the_reply_or_in_the_entry_is_a_violation() {
+        let added = || StateBuilder::begin().write(add(10), 1);
+        let sum = |sum| Outcome::Ok { revision: 2, answer: Answer::Added { sum } };
+        assert_eq!(violations(added().call(add(5), sum(15)).change(add(5), 2)), 0);
+        assert_eq!(violations(added().call(add(5), sum(5)).change(add(5), 2)), 1);
+        assert_eq!(violations(added().call(add(5), sum(5)).change(put(5), 2)), 1);
+    }
+
+    #[test]
+    fn delete_that_misses_a_stored_entry_is_a_violation() {
+        assert_eq!(violations(StateBuilder::begin().write(put(1), 1).call(delete(), nothing_deleted(1))), 1);
+    }
+
+    #[test]
+    fn change_from_a_refused_write_is_a_violation() {
+        for outcome in [refused("NOT_YET_AVAILABLE"), Outcome::ConditionFailed { entry_revision: 0 }] {
+            assert_eq!(violations(StateBuilder::begin().call(put(1), outcome.clone())), 0);
+            let found = check(&StateBuilder::begin().call(put(1), outcome).change(put(1), 1).end(), 0);
+            assert!(matches!(&found[..], [message] if message.contains("put entry key = 1")), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn write_with_unknown_outcome_may_take_effect_late_but_only_once() {
+        let doubtful = || StateBuilder::begin().call(add(5), unknown()).write(add(1), 1);
+        assert_eq!(violations(doubtful()), 0);
+        assert_eq!(violations(doubtful().change(add(5), 2)), 0);
+        assert_eq!(violations(doubtful().change(add(5), 2).change(add(5), 3)), 1);
+        assert_eq!(violations(doubtful().change(add(1), 2)), 1, "the acknowledged add is applied again");
+    }
+
+    #[test]
+    fn write_with_unknown_outcome_does_not_explain_a_change_before_its_invocation() {
+        assert_eq!(violations(StateBuilder::begin().change(put(1), 1).write(put(2), 2).call(put(1), unknown())), 1);
+    }
+
+    #[test]
+    fn each_deletion_needs_its_own_delete_with_unknown_outcome() {
+        let doubtful = StateBuilder::begin().write(put(1), 1).call(delete(), unknown());
+        let doubtful = doubtful.call(if_at(1, delete()), unknown());
+        let twice = doubtful.change(delete(), 2).write(put(2), 3).change(delete(), 4);
+        assert_eq!(violations(twice.clone()), 0);
+        assert_eq!(violations(twice.write(put(3), 5).change(delete(), 6)), 1);
+    }
+
+    #[test]
+    fn write_after_dropped_changes_is_not_compared_with_them() {
+        let builder = StateBuilder::begin().write(add(1), 1).call(add(2), unknown()).change(add(2), 2);
+        assert_eq!(violations(builder.write(if_at(2, add(3)), 3).drop_changes_up_to(1)), 0);
+    }
+}

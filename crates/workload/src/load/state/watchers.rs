@@ -1,0 +1,226 @@
+//! Actors that watch a room's state, through a gRPC stream or through a session's subscription.
+//!
+//! Streams reconnect automatically. A watcher also leaves at random. It then starts again from a snapshot, or resumes
+//! from its cursor, sometimes so much later that the room no longer keeps the changes that it missed.
+
+use std::time::Duration;
+
+use conclave_client::{ClientError, Update, UpdateKind};
+use conclave_proto::v1::event::Kind;
+use conclave_proto::v1::{self, Subscribe, WatchEntriesRequest};
+
+use super::{FEW_CHANGES, SLOT_PREFIX, records, wait_until_state_is_served};
+use crate::history::{Entry, Watch, WatchSpan};
+use crate::load::actor::Actor;
+use crate::load::recorder::Watching;
+use crate::load::reply::denies_earlier_revision;
+
+/// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
+const RECONNECT_FOR: Duration = Duration::from_secs(10);
+/// Percentage of updates after which a watcher leaves. The stream's watcher leaves less often, because the checker
+/// learns from it the changes that the room no longer keeps.
+const STREAM_LEAVE_PERCENT: usize = 3;
+const SESSION_LEAVE_PERCENT: usize = 7;
+/// Number of turns of a long absence. A room has about one change per turn.
+const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
+
+/// Watches all entries through a dedicated gRPC stream.
+pub async fn watch_by_stream(actor: Actor) {
+    let mut watcher = Watcher::start(actor, STREAM_LEAVE_PERCENT).await;
+    while watcher.actor.turn().await {
+        let (prefix, after_revision) = watcher.next_start();
+        let parent = watcher.actor.name.clone();
+        let request = WatchEntriesRequest { parent, prefix, after_revision, ..Default::default() };
+        let stopped = watcher.actor.stopped();
+        let listening = async {
+            let opened = watcher.actor.client.watch_entries(request).await;
+            let mut stream = opened?.reconnecting(RECONNECT_FOR);
+            while watcher.record(stream.next().await.transpose()?) {}
+            Ok::<(), ClientError>(())
+        };
+        let ended = tokio::select! { ended = listening => ended, () = stopped => return };
+        watcher.choose_how_to_return(ended, "").await;
+    }
+}
+
+/// Watches all entries, or those under a prefix, through a subscription in a dedicated session.
+pub async fn watch_in_session(actor: Actor) {
+    let mut watcher = Watcher::start(actor, SESSION_LEAVE_PERCENT).await;
+    while let Some(attached) = watcher.actor.attach().await {
+        let (prefix, after_revision) = watcher.next_start();
+        let resource = format!("{}/state", watcher.actor.name);
+        let request = Subscribe { resource, prefix, after_revision, ..Default::default() };
+        let stopped = watcher.actor.stopped();
+        let listening = async {
+            let mut subscription = attached.session.subscribe(request).await?;
+            while watcher.record(subscription.next().await.transpose()?) {}
+            Ok::<(), ClientError>(())
+        };
+        let ended = tokio::select! { ended = listening => ended, () = stopped => Ok(()) };
+        attached.close().await;
+        let prefix = *watcher.actor.dice.pick(&["", SLOT_PREFIX]);
+        watcher.choose_how_to_return(ended, prefix).await;
+    }
+}
+
+struct Watcher {
+    actor: Actor,
+    watching: Watching,
+    position: Position,
+    leave_percent: usize,
+}
+
+impl Watcher {
+    async fn start(mut actor: Actor, leave_percent: usize) -> Watcher {
+        wait_until_state_is_served(&mut actor).await;
+        let watching = actor.recorder.begin_watch(actor.number, actor.room);
+        Watcher { actor, watching, position: Position::default(), leave_percent }
+    }
+
+    /// Notes that a stream is about to be opened. Returns its prefix and the revision to start after.
+    fn next_start(&mut self) -> (String, u64) {
+        self.position.opened = self.actor.recorder.now();
+        (self.position.prefix.to_owned(), self.position.cursor.unwrap_or(0))
+    }
+
+    /// Records one element of the stream. Returns false if the stream has ended or the watcher leaves.
+    fn record(&mut self, update: Option<Update>) -> bool {
+        let Some(update) = update else { return false };
+        let now = self.actor.recorder.now();
+        self.actor.recorder.update_watch(&self.watching, |watch| self.position.record(watch, update, now));
+        self.actor.dice.roll(100) >= self.leave_percent
+    }
+
+    /// Resumes at once after an error. After leaving, the watcher may instead stay away for long, or discard its cursor
+    /// and watch `next_prefix` from a snapshot.
+    async fn choose_how_to_return(&mut self, ended: Result<(), ClientError>, next_prefix: &'static str) {
+        match (ended, self.actor.dice.roll(4)) {
+            (Err(error), _) if denies_earlier_revision(&error) => {
+                let error = format!("after revision {:?}: {error}", self.position.cursor);
+                self.actor.recorder.update_watch(&self.watching, |watch| watch.protocol_errors.push(error));
+            }
+            (Ok(()), 0) => self.position = Position { prefix: next_prefix, ..Position::default() },
+            (Ok(()), 1) => {
+                for _ in 0..LONG_ABSENCE_TURNS {
+                    self.actor.turn().await;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A watcher's position in its sequence of snapshots and changes.
+#[derive(Default)]
+struct Position {
+    prefix: &'static str,
+    /// `None` until the first snapshot is complete.
+    cursor: Option<u64>,
+    /// Time at which the current stream was opened.
+    opened: u64,
+    /// The start of a gap whose snapshot has not arrived yet.
+    gap_after: Option<u64>,
+    /// The entries of the snapshot that is arriving.
+    parts: Vec<Entry>,
+}
+
+impl Position {
+    fn record(&mut self, watch: &mut Watch, update: Update, now: u64) {
+        match update.kind {
+            UpdateKind::Events(batch) => match batch.events() {
+                Ok(events) => events.iter().for_each(|event| self.record_event(watch, event, now)),
+                Err(error) => watch.protocol_errors.push(format!("events that cannot be read: {error}")),
+            },
+            UpdateKind::Gap(gap) => self.gap_after = Some(gap.from_revision),
+            UpdateKind::Live(_) => {}
+        }
+        if let (Some(cursor), Some(span)) = (&mut self.cursor, watch.spans.last_mut()) {
+            *cursor = update.revision.max(*cursor);
+            span.complete_to = *cursor;
+        }
+    }
+
+    fn record_event(&mut self, watch: &mut Watch, event: &v1::Event, now: u64) {
+        let Some(Kind::EntrySnapshot(part)) = &event.kind else {
+            match (records::change(event), watch.spans.last_mut().filter(|_| self.cursor.is_some())) {
+                (Some(change), Some(span)) => span.changes.push(change),
+                _ => watch.protocol_errors.push(format!("after revision {:?}: unexpected {event:?}", self.cursor)),
+            }
+            return;
+        };
+        if part.part == 0 {
+            self.parts.clear();
+        }
+        self.parts.extend(part.entries.iter().map(records::entry));
+        if part.more {
+            return;
+        }
+        if let (Some(cursor @ 1..), None) = (self.cursor, self.gap_after) {
+            watch
+                .protocol_errors
+                .push(format!("a snapshot without a gap replaced the changes after revision {cursor}"));
+        }
+        self.cursor = Some(event.revision);
+        watch.spans.push(WatchSpan {
+            prefix: self.prefix.to_owned(),
+            gap_after: self.gap_after.take(),
+            opened: self.opened,
+            received: now,
+            snapshot_revision: event.revision,
+            snapshot: std::mem::take(&mut self.parts),
+            changes: Vec::new(),
+            complete_to: event.revision,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_proto::events::EventBatch;
+
+    use super::*;
+
+    fn event(cursor: u64, revision: u64, kind: Kind) -> Update {
+        let event = v1::Event { revision, time: Some(Default::default()), kind: Some(kind), ..Default::default() };
+        Update { revision: cursor, kind: UpdateKind::Events(EventBatch::of(&[event])) }
+    }
+
+    /// Returns a snapshot part with one entry. Only the last part moves the cursor.
+    fn snapshot_part(revision: u64, part: u32, more: bool) -> Update {
+        let snapshot = v1::EntrySnapshot { entries: vec![v1::Entry::default()], part, more };
+        event(if more { 0 } else { revision }, revision, Kind::EntrySnapshot(snapshot))
+    }
+
+    fn deletion(revision: u64) -> Update {
+        let change = v1::EntryChange { kind: v1::entry_change::Kind::Deleted.into(), ..Default::default() };
+        event(revision, revision, Kind::EntryChange(change))
+    }
+
+    fn recorded(updates: Vec<Update>) -> Watch {
+        let (mut watch, mut position) = (Watch::default(), Position::default());
+        updates.into_iter().for_each(|update| position.record(&mut watch, update, 0));
+        watch
+    }
+
+    #[test]
+    fn snapshot_after_a_gap_starts_a_new_span() {
+        let gap = v1::Gap { from_revision: 7, to_revision: 20, dropped_count: 0 };
+        let gap = Update { revision: 7, kind: UpdateKind::Gap(gap) };
+        let watch = recorded(vec![snapshot_part(5, 0, false), deletion(7), gap, snapshot_part(20, 0, false)]);
+        let summary = |span: &WatchSpan| (span.gap_after, span.snapshot_revision, span.changes.len(), span.complete_to);
+        assert_eq!(watch.spans.iter().map(summary).collect::<Vec<_>>(), [(None, 5, 1, 7), (Some(7), 20, 0, 20)]);
+        assert_eq!(watch.protocol_errors, Vec::<String>::new());
+    }
+
+    #[test]
+    fn part_zero_discards_an_incomplete_snapshot() {
+        let watch = recorded(vec![snapshot_part(5, 0, true), snapshot_part(6, 0, true), snapshot_part(6, 1, false)]);
+        assert_eq!((watch.spans.len(), watch.spans[0].snapshot.len()), (1, 2));
+    }
+
+    #[test]
+    fn change_before_a_snapshot_and_snapshot_without_a_gap_are_protocol_errors() {
+        assert_eq!(recorded(vec![deletion(3)]).protocol_errors.len(), 1);
+        assert_eq!(recorded(vec![snapshot_part(5, 0, false), snapshot_part(9, 0, false)]).protocol_errors.len(), 1);
+    }
+}
