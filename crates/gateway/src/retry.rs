@@ -97,6 +97,8 @@ impl Failure {
 pub fn precedes_deduplication(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
+        // A new leader may not know yet that the feature level has risen.
+        || reason_of(status) == Some(ErrorReason::NotYetAvailable)
 }
 
 /// Default delay before retrying an overloaded host that did not request a specific delay.
@@ -181,6 +183,11 @@ mod tests {
         assert!(precedes_deduplication(&ApiError::token_expired().into()));
         assert!(precedes_deduplication(&ApiError::overloaded(Duration::ZERO).into()));
         assert!(!precedes_deduplication(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
+    }
+
+    #[test]
+    fn refusal_of_a_new_method_does_not_reveal_an_earlier_attempts_outcome() {
+        assert!(precedes_deduplication(&ApiError::new(ErrorReason::NotYetAvailable, "").into()));
     }
 
     #[test]

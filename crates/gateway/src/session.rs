@@ -133,6 +133,8 @@ struct Session {
     resume_token: Option<Bytes>,
     /// True after a failover. Frames have then been resent, so a host may answer a frame for the second time.
     repeated: bool,
+    /// The highest sequence number that the client sent before it connected to this gateway.
+    sent_earlier: u64,
     ledger: Ledger,
     active_requests: ActiveRequests,
     levels: Arc<Levels>,
@@ -246,6 +248,7 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
         room,
         resume_token: None,
         repeated: false,
+        sent_earlier: hello.sent_sequence,
         ledger: Ledger::new(hello.sent_sequence, core.retained.clone()),
         active_requests: ActiveRequests::new(core.retained.clone()),
         levels: core.levels.clone(),

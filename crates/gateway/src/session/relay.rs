@@ -184,7 +184,8 @@ impl<'a> Relay<'a> {
     /// Answers frames of methods that the cluster does not serve yet, and returns the other frames.
     fn reject_unsupported_methods(&mut self, run: Run) -> Run {
         run.filter(|frame| {
-            let Ok(ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) = ClientEnvelope::peek(frame)
+            let Ok(envelope @ ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) =
+                ClientEnvelope::peek(frame)
             else {
                 return true;
             };
@@ -192,6 +193,9 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
+            // Another gateway, which already knew of a higher feature level, may have forwarded a resent write.
+            let may_have_taken_effect = envelope.is_durable() && reply_to <= self.session.sent_earlier;
+            let error = if may_have_taken_effect { ApiError::outcome_unknown() } else { error };
             let body = Some(server_frame::Body::Status(error.into()));
             self.to_client.push_back(framed(&ServerFrame { reply_to, body, ..Default::default() }));
             false

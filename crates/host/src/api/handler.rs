@@ -1,7 +1,8 @@
 //! The interface of a method on the host. `docs/design/extending.md` shows how to add one.
 
 use conclave_auth::Claims;
-use conclave_proto::methods::{Call, Method};
+use conclave_proto::methods::{Call, Kind, Method};
+use conclave_proto::v1::ErrorReason;
 use conclave_room::{Operation, Outcome};
 use conclave_room_wire::refusal::refused;
 use conclave_types::{FeatureLevel, Revision, RoomName};
@@ -110,8 +111,13 @@ pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result
 
 /// Authorizes and validates a unary call or a session frame, and returns the work to do for it.
 pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> Admission<R> {
-    authorize(ctx, &R::METHOD, &target)?;
-    request.admit(ctx, target).await
+    let is_resent_write = R::METHOD.kind == Kind::Write && ctx.frame.is_some_and(|frame| frame.is_repeated);
+    match authorize(ctx, &R::METHOD, &target) {
+        Ok(()) => request.admit(ctx, target).await,
+        // The previous leader may have known of a higher feature level already, and applied the write.
+        Err(fault) if is_resent_write && fault.reason == ErrorReason::NotYetAvailable => Ok(Admitted::OutcomeUnknown),
+        Err(fault) => Err(fault),
+    }
 }
 
 pub fn fault_for_outcome(method: &Method, outcome: Outcome) -> Fault {
