@@ -1,6 +1,7 @@
-//! Commands that change the table.
+//! Commands that change the cluster table.
 //!
-//! Each is idempotent: proposing it again after an unknown outcome changes nothing more.
+//! Each command is idempotent. A caller that does not know whether its command committed can safely propose the command
+//! again.
 
 mod wire;
 
@@ -11,16 +12,17 @@ use crate::table::{Node, Replica, Secret, TableRevision, TokenKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetaCommand {
     Bootstrap(Box<Bootstrap>),
-    /// Adds a node (state Up, no replicas), or updates a known node's address and zone. A higher store number than the
-    /// recorded one means that the node lost its store, so each of its replicas gets a new id.
+    /// Adds a node (state Up, no replicas), or updates a known node's address and zone. If `store` is higher than the
+    /// recorded store number, the node has lost its store and created an empty one. In that case each of the node's
+    /// replicas gets a new id.
     RegisterNode {
         node: NodeUuid,
         address: String,
         zone: String,
         store: u32,
     },
-    /// Records that the shard's Raft group has committed its first entry. Any of its replicas whose store was lost in
-    /// the meantime now gets a new id.
+    /// Records that the shard's Raft group has committed its first entry. If a host lost its store while the shard was
+    /// being created, that host's replica of the shard now gets a new id.
     ActivateShard {
         shard: ShardId,
     },
@@ -33,12 +35,14 @@ pub enum MetaCommand {
     /// Records that every node supports this feature level. The table's level never decreases.
     RaiseFeatureLevel {
         level: FeatureLevel,
-        /// Table revision at which the proposer asked every listed node which feature level it supports.
+        /// Revision of the cluster table when the proposer asked the hosts for their feature levels. The command is
+        /// refused if the table has changed since, because a new host may have joined.
         asked: TableRevision,
     },
 }
 
-/// Command that creates the table. Contains the complete placement, so applying it involves no decisions.
+/// Command that creates the cluster table. The command already lists the hosts of every shard, so the state machine
+/// makes no placement decisions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
     pub cluster: ClusterUuid,

@@ -1,9 +1,11 @@
-//! Raises the cluster's feature level once every host supports a higher one.
+//! Raises the cluster's feature level once every host supports a higher level.
 //!
-//! The metadata leader asks each host which level it supports. Hosts do not record their level in the cluster table:
-//! that would take a new kind of log entry, which a replica on an older version could not apply. Until the level is
-//! raised, a cluster can be downgraded to the previous version. After that, a host on the older version cannot
-//! register.
+//! The leader of the metadata group asks each host which level it supports. Hosts do not record their level in the
+//! cluster table. Recording the level would need a new kind of log entry, and a replica that runs an older version
+//! could not apply that entry.
+//!
+//! Until the level is raised, an operator can downgrade the cluster to the previous version. Once the level is raised,
+//! a host that runs the previous version cannot register.
 
 use std::time::Duration;
 
@@ -16,10 +18,11 @@ use crate::command::MetaCommand;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{ClusterTable, Node, NodeState};
 
-/// Delay before probing the hosts again when one of them is old or does not answer.
+/// Delay before asking the hosts for their feature levels again, if a host runs an older version or did not answer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Tries to raise the feature level whenever this host leads the metadata group and a higher level exists.
+/// Keeps trying to raise the cluster's feature level to the highest level that this software version supports. Acts
+/// only while this host leads the metadata group.
 pub(crate) async fn keep_raising_feature_level(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
     let (mut leadership, mut tables) = (group.leadership(), endpoint.table.clone());
     loop {
@@ -47,13 +50,15 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
     }
     match endpoint.commit(&MetaCommand::RaiseFeatureLevel { level, asked: table.revision }).await {
         Ok(_) => tracing::info!(%level, "all hosts understand a higher feature level, and use it from now on"),
-        // The table has changed meanwhile, so the hosts are asked again at once.
+        // The command is refused if the cluster table changed while the hosts were being asked. The table change also
+        // wakes the caller, which asks the hosts again.
         Err(CommitError::Refused(reason)) => tracing::debug!(%reason, "the feature level is not raised yet"),
         Err(reason) => tracing::info!(%reason, "the feature level could not be raised yet"),
     }
 }
 
-/// Returns the highest level that all hosts support. A host that did not answer counts as the oldest version.
+/// Returns the highest feature level that all hosts support. A host that did not answer is assumed to support only the
+/// lowest level.
 fn level_supported_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
     let understood = answers.iter().map(|(node, answer)| {
         // Ignore an answer from a different node, which may have taken over this node's address.
@@ -63,13 +68,15 @@ fn level_supported_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLe
     understood.min().unwrap_or(FeatureLevel::LATEST).min(FeatureLevel::LATEST)
 }
 
-/// Converts the level that a host reports. Version 0.1.0 reports none, which decodes as 0.
+/// Converts the number that a host reports into its feature level. A host on version 0.1.0 omits the field, so the
+/// number is 0, which is treated as the lowest level.
 pub(crate) fn understood(said: u32) -> FeatureLevel {
     FeatureLevel(said).max(FeatureLevel::FIRST)
 }
 
-/// Returns the reason for rejecting a host that is too old to apply the cluster's log entries. The receiving host must
-/// check this, because a registering host on version 0.1.0 does not compare feature levels itself.
+/// Returns an error message if `command` registers a host that is too old to apply the cluster's log entries. The host
+/// that receives the registration must make this check, because a host on version 0.1.0 does not check its own feature
+/// level.
 pub(crate) fn too_old_to_register(
     table: Option<&ClusterTable>,
     command: &MetaCommand,

@@ -35,7 +35,8 @@ use crate::token::hosts_hash;
 /// Interval between probes of initial hosts that are not reachable yet.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Initial settings of a new cluster. Only the first leader's settings are used, so give all hosts the same.
+/// Initial settings of a new cluster. The cluster takes them from the host that first leads the metadata group. Give
+/// all initial hosts the same settings.
 #[derive(Debug, Clone)]
 pub struct FoundingOptions {
     /// Number of shards: a power of two up to 4,096, which cannot be changed later. Aim for 10 shards per node at the
@@ -45,7 +46,7 @@ pub struct FoundingOptions {
     pub replication: usize,
     /// The first project. Its default name is `default`.
     pub project: ProjectId,
-    /// The project's first token key. Default none: one is drawn at random.
+    /// The first key for signing the project's participant tokens. If `None` (the default), a random key is generated.
     pub token_key: Option<TokenKey>,
 }
 
@@ -92,7 +93,7 @@ pub enum FoundingError {
     Random(String),
 }
 
-/// Runs the founding steps on one metadata host.
+/// Performs one host's part in creating a new cluster. Runs on each initial host that holds a metadata replica.
 pub(crate) struct Founder {
     pub client: MetaClient,
     pub endpoint: Arc<MetaEndpoint>,
@@ -112,8 +113,8 @@ impl Founder {
     async fn initialise(&self) -> Result<(), FoundingError> {
         while !self.group.is_initialized().await {
             match self.probe_all().await? {
-                // Initialize only if no host has a metadata log yet. A host that has one has already initialized the
-                // group, and will contact this host as a member.
+                // Initialize the metadata group only if no host has a Raft log for it yet. A host with a log has
+                // already initialized the group, and will contact this host through Raft.
                 Some(answers) if answers.iter().all(|answer| !answer.initialised) => {
                     match self.group.initialize(self.members(&answers)).await {
                         Ok(()) => tracing::info!(members = ?self.hosts, "initialised the metadata group"),
@@ -131,8 +132,8 @@ impl Founder {
     async fn bootstrap(&self) -> Result<(), FoundingError> {
         let mut table: TableWatch = self.endpoint.table.clone();
         let mut leadership = self.group.leadership();
-        // Generate the cluster id and secret once, outside the loop. A proposal with an unknown outcome may have
-        // committed, so its retry must carry the same values.
+        // Generate the cluster id and secret once, outside the loop. A `Bootstrap` proposal that seems to fail may
+        // still have committed. A retry must therefore propose the same id and secret.
         let (cluster, secret) = (random_cluster_uuid()?, random_secret()?);
         let token_key = match &self.options.token_key {
             Some(key) => key.clone(),
@@ -164,10 +165,10 @@ impl Founder {
         let cluster = bootstrap.cluster;
         match self.endpoint.commit(&MetaCommand::Bootstrap(Box::new(bootstrap))).await {
             Ok(_) => tracing::info!(%cluster, "created the cluster"),
-            // Another leader bootstrapped the cluster first; its table is used.
+            // Another leader has already created the cluster table, so this host uses that table.
             Err(CommitError::Refused(_)) if self.endpoint.table.borrow().is_some() => {}
             Err(CommitError::Refused(reason)) => return Err(FoundingError::Refused(reason)),
-            // The caller retries after a pause.
+            // The caller of this function proposes the `Bootstrap` command again after a pause.
             Err(CommitError::NotLeader { .. } | CommitError::Unknown | CommitError::Overloaded) => {}
         }
         Ok(())
@@ -249,7 +250,8 @@ impl Founder {
     }
 }
 
-/// Returns the initial metadata replicas: the first hosts of the list, numbered in list order.
+/// Returns the initial metadata replicas, one on each of the first three or five initial hosts. Replica ids start at 1
+/// and follow the order of the host list.
 fn meta_replicas(answers: &[ProbeAnswer]) -> Vec<Replica> {
     let replica =
         |(id, answer): (u64, &ProbeAnswer)| Replica { replica: ReplicaId(id), node: answer.node, store: FIRST_STORE };

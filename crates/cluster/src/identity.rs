@@ -1,11 +1,11 @@
 //! The identity of a data folder: its node, its cluster and its data format.
 //!
-//! The identity file is written before anything else in the folder and checked before anything else is read, so a
-//! folder of another cluster is rejected. Changes replace the file atomically: a power cut leaves the old or the new
-//! identity.
+//! A host writes the identity file before anything else in the folder. At startup the host checks the file before
+//! reading anything else, and rejects a folder of another cluster. Every change replaces the file atomically, so a
+//! power cut leaves either the old or the new identity.
 //!
-//! The file also numbers the node's stores (see [`store`]): a store that was condemned (marked unusable) is never used
-//! again.
+//! The file also records which store (RocksDB database) is in use; see [`store`]. A store that was marked unusable is
+//! never used again.
 
 mod file;
 pub mod store;
@@ -40,12 +40,12 @@ pub enum Origin {
         /// This host's index in the list, from 0.
         position: usize,
     },
-    /// Joined a cluster that existed.
+    /// The node joined an existing cluster.
     Joined,
 }
 
 impl Origin {
-    /// Returns the origin of a founding host whose address is `advertise`.
+    /// Returns the `Origin` of one of a new cluster's initial hosts. `advertise` is that host's own address.
     pub fn founder(hosts: Vec<String>, advertise: &str) -> Result<Origin, FolderError> {
         if let Some(bad) = hosts.iter().find(|host| crate::table::check_address(host).is_err()) {
             return Err(FolderError::InitialHosts(format!("{bad:?} is not host:port")));
@@ -59,8 +59,8 @@ impl Origin {
         }
     }
 
-    /// Returns this node's initial metadata replica, if any. The first three initial hosts each hold one, or the first
-    /// five if there are five or more.
+    /// Returns the id of the metadata replica that this node holds when the cluster is created, if any. The first three
+    /// initial hosts each hold a metadata replica. With five or more initial hosts, the first five do.
     pub fn meta_replica(&self) -> Option<ReplicaId> {
         match self {
             Origin::Founder { hosts, position } if *position < metadata_host_count(hosts.len()) => {
@@ -131,7 +131,8 @@ pub struct DataFolder {
     origin: Origin,
 }
 
-/// The identity file. A writer holds the lock on `record` until the file is replaced, so no update is lost.
+/// The identity file and its contents. A thread that changes `record` holds the lock until it has replaced the file, so
+/// concurrent changes cannot overwrite each other.
 #[derive(Debug)]
 struct Identity {
     path: PathBuf,
@@ -139,7 +140,8 @@ struct Identity {
 }
 
 impl DataFolder {
-    /// Opens a folder that has the same token and origin, or initializes an empty or missing folder for a new node.
+    /// Opens a data folder, and checks that it was created with the same `token` and `origin`. If the folder is empty
+    /// or missing, initializes it for a new node.
     pub fn open(path: impl Into<PathBuf>, token: &ClusterToken, origin: Origin) -> Result<DataFolder, FolderError> {
         let path = path.into();
         fs::create_dir_all(&path).map_err(|source| io_error(&path, "creating the folder", source))?;
@@ -155,7 +157,7 @@ impl DataFolder {
         }
     }
 
-    /// Opens the folder of an existing node, using the origin recorded in it.
+    /// Opens the data folder of an existing node. Reads from the folder whether the node founded or joined its cluster.
     pub fn open_known(path: impl Into<PathBuf>, token: &ClusterToken) -> Result<DataFolder, FolderError> {
         let path = path.into();
         let file = path.join(FILE);
@@ -168,7 +170,7 @@ impl DataFolder {
         Ok(DataFolder::new(path, record))
     }
 
-    /// Reads the identity again: another process that used the folder may have changed it.
+    /// Rereads the identity file, because another process that used the data folder may have changed the file.
     pub fn reload(&self) -> Result<(), FolderError> {
         let mut record = self.identity.record.lock();
         let file = self.path().join(FILE);
@@ -231,7 +233,8 @@ impl DataFolder {
 }
 
 impl Identity {
-    /// Updates the record, on disk first. Writes nothing if the record is unchanged.
+    /// Applies `change` to the identity record. Writes the identity file before it updates the copy in memory. Writes
+    /// nothing if the record is unchanged.
     fn change(&self, change: impl FnOnce(&mut FolderRecord) -> Result<(), FolderError>) -> Result<(), FolderError> {
         let mut present = self.record.lock();
         let mut next = present.clone();

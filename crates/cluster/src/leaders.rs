@@ -43,12 +43,13 @@ impl LeaderHints {
         self.levels.get(address).copied().unwrap_or(FeatureLevel::FIRST)
     }
 
-    /// Records the level that a host reports. True if that changed anything.
+    /// Records the feature level that the host at `address` reports. Returns true if the recorded level changed.
     pub fn record_level(&mut self, address: &str, level: FeatureLevel) -> bool {
         self.levels.insert(address.to_owned(), level) != Some(level)
     }
 
-    /// Stores each hint that is not older than the known one for its shard. Returns true if anything changed.
+    /// Stores each hint, unless a newer hint is already stored for the same shard. Returns true if any stored hint
+    /// changed.
     pub fn merge(&mut self, hints: impl IntoIterator<Item = LeaderHint>) -> bool {
         let mut changed = false;
         for hint in hints {

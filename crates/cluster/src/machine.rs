@@ -1,4 +1,5 @@
-//! The metadata group's state machine. The whole table is one value: it is small, and readers want all of it.
+//! The metadata group's state machine. It stores the whole cluster table under one key, because the table is small and
+//! readers need all of it.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ pub(crate) type MetaReply = Result<MetaOutcome, MetaRefusal>;
 
 pub struct MetaMachine {
     engine: Arc<dyn Engine>,
-    /// The table after the last `apply`. May be newer than the published table.
+    /// The cluster table after the last `apply`. May be newer than the table that watchers see through `published`.
     table: Option<Arc<ClusterTable>>,
     published: watch::Sender<Option<Arc<ClusterTable>>>,
 }

@@ -1,14 +1,14 @@
 //! Reconciles a Raft group's membership with the cluster table.
 //!
-//! The group's leader compares its membership with the replicas that the table lists. No intermediate state is
-//! recorded, so a new leader simply continues from the current membership. Each listed replica that is not yet a member
-//! is added as a learner. Once all learners have caught up, one membership change makes exactly the listed replicas the
-//! voters. Writes continue throughout.
+//! The group's leader compares the Raft membership with the replicas that the table lists. The leader adds each listed
+//! replica that is not yet a member as a learner. Once all learners have caught up, one membership change makes exactly
+//! the listed replicas the voters. The group keeps accepting writes during these steps. The leader records no progress,
+//! so a new leader simply continues from the current membership.
 //!
-//! A leader with a stale table is harmless. It may add a replica as a learner that has since been replaced. No host
-//! answers for a replaced replica id, so that learner never catches up or becomes a voter. The leader waits until it
-//! sees the newer table or is deposed, and the next leader removes that learner. Raft itself rejects a change by a
-//! deposed leader, and a change based on an outdated membership.
+//! A leader with an outdated table does no harm. Its table may list a replica that has since been replaced, and the
+//! leader may add that replica as a learner. No host answers for a replaced replica id, so that learner never catches
+//! up or becomes a voter. The leader waits for the learner until it sees the newer table or is deposed. The next leader
+//! removes the learner. Raft itself rejects a change by a deposed leader, and a change based on an outdated membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,8 +20,8 @@ use tokio::time::{sleep, timeout};
 use crate::TableWatch;
 use crate::table::ClusterTable;
 
-/// A learner at most this many entries behind is promoted to voter. The other voters can commit without it while it
-/// catches up.
+/// A learner that is at most this many log entries behind is promoted to voter. The other voters can commit without the
+/// new voter while it catches up.
 const CAUGHT_UP_WITHIN: u64 = 256;
 /// Interval for polling a learner's replication progress, for which there is no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -40,18 +40,19 @@ pub enum Step {
     Add(ReplicaId, PeerAddress),
     /// Wait for a learner to catch up.
     Wait,
-    /// All listed replicas have caught up: make exactly these the voters.
+    /// All replicas that the cluster table lists have caught up. Make exactly these replicas the voters.
     Vote(BTreeSet<ReplicaId>),
 }
 
 /// Result of one attempt to reconcile a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reconciled {
-    /// The membership matches the table. `changes` is the number of voter changes made.
+    /// The Raft membership matches the cluster table. `changes` counts how often this attempt changed the set of
+    /// voters.
     Equal { changes: u64 },
     /// This replica is no longer the leader. The new leader continues the membership change.
     NotLeading,
-    /// Timed out: a new member or a majority is not answering.
+    /// The attempt timed out, because a new member or a majority of the group is not answering.
     NotYet,
     /// Raft rejected the change. A later attempt may succeed.
     Refused(MembershipError),
@@ -94,12 +95,12 @@ fn is_learner_caught_up(status: &GroupStatus, replica: ReplicaId) -> bool {
     matched.is_some_and(|matched| matched + CAUGHT_UP_WITHIN >= status.last.unwrap_or_default())
 }
 
-/// Changes the membership step by step while this replica leads, for at most `patience`. Safe to cancel: the next
-/// attempt continues from the last completed step.
+/// Changes the Raft membership step by step until it matches the cluster table. Stops if this replica loses leadership
+/// or `patience` elapses. Safe to cancel: the next call continues from the last completed step.
 pub async fn reconcile(group: &Group, table: &TableWatch, patience: Duration) -> Reconciled {
     let mut leadership = group.leadership();
     let no_longer_leads = async {
-        // An error means that the replica has stopped.
+        // `wait_for` fails only if the replica has stopped, and a stopped replica no longer leads.
         let _ = leadership.wait_for(|leadership| !matches!(leadership, Leadership::Leader { .. })).await;
     };
     tokio::select! {
@@ -193,8 +194,8 @@ mod tests {
         let listed = members(&[1, 2, 9]);
         let between = GroupStatus { changing: true, ..status(&[1, 2, 3, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
-        // The group is still in joint consensus, although its old and new voters together already equal the table's
-        // list. The change must be completed all the same.
+        // The union of the old and new voters already equals the members that the cluster table lists. But the group is
+        // still in joint consensus, so the leader must complete the membership change.
         let between = GroupStatus { changing: true, ..status(&[1, 2, 9], &[], &[]) };
         assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
     }

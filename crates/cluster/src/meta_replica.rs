@@ -1,9 +1,11 @@
-//! Opens this host's replica of the metadata group, at startup or once the table assigns it a new one.
+//! Opens this host's replica of the metadata group, at startup or once the cluster table assigns the host a new
+//! replica.
 //!
-//! A founding host keeps its initial metadata replica in its first store. If that store is lost, its replacement is
-//! empty, and the host must neither found a cluster again nor vote under the lost replica's id. Instead the host
-//! streams the cluster table from other hosts, until the table assigns a new replica to the replacement store. The new
-//! replica id is persisted before the replica opens, so after a crash the next start opens the same replica.
+//! A founding host keeps its initial metadata replica in its first store. If that store is lost, the host starts with
+//! an empty replacement store. The host must not found the cluster again, and must not vote under the lost replica's
+//! id. Instead, the host streams the cluster table from other hosts until the table assigns a new replica to the
+//! replacement store. The host persists the new replica id before opening the replica, so that it reopens the same
+//! replica after a crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +23,11 @@ use crate::membership::{Reconciled, Step, listed, next_step, reconcile};
 use crate::service::MetaEndpoint;
 use crate::table_client::TableClient;
 
-/// Key under which a store records the id of the metadata replica assigned to it.
+/// Storage key for the id of the metadata replica that the cluster table assigned to this store.
 const RECORD: &[u8] = b"M";
 /// Timeout of one attempt to reconcile the membership.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Delay before the next attempt.
+/// Delay before the next attempt to reconcile the metadata group's membership.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the id of the metadata replica in this store, if one is known.
@@ -58,7 +60,7 @@ pub(crate) async fn open(
     Ok((raft.open(GroupId::META, replica, Box::new(machine)).await?, table))
 }
 
-/// Forwards each table from this host's own replica to the host's `TableClient`.
+/// Forwards each new revision of the cluster table from this host's metadata replica to the host's `TableClient`.
 pub(crate) async fn forward_tables_to_client(mut own: TableWatch, follower: Arc<TableClient>) {
     loop {
         let table = own.borrow_and_update().clone();
@@ -71,7 +73,8 @@ pub(crate) async fn forward_tables_to_client(mut own: TableWatch, follower: Arc<
     }
 }
 
-/// Waits until the table assigns a metadata replica to this store, then opens it.
+/// Waits until the cluster table assigns a metadata replica to this host's store number `store`, then opens that
+/// replica.
 pub(crate) async fn adopt(
     endpoint: &MetaEndpoint,
     store: u32,

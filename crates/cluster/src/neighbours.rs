@@ -1,11 +1,12 @@
 //! Detects a data folder that belongs to a different cluster than the other hosts.
 //!
-//! If two clusters were founded with the same host list and token, a data folder of one opens without error in the
-//! other. Its metadata replica then holds the wrong cluster's table, and its peers reject it without the operator
-//! noticing. To detect this, the host asks the other hosts for their cluster id.
+//! If two clusters were founded with the same host list and token, a host of one cluster can open a data folder of the
+//! other without error. The host's metadata replica then holds the wrong cluster's table. The other hosts reject that
+//! replica, but the operator does not notice. To detect the mix-up, the host asks the other hosts for their cluster id.
 //!
-//! One host with a wrong folder must not stop the correct ones. So a folder counts as wrong only if there are at least
-//! two other hosts, and all of them report the same different cluster.
+//! A host with the correct folder must not stop because a single other host has a wrong folder. A host therefore
+//! considers its own folder wrong only if there are at least two other hosts, and all of them report the same foreign
+//! cluster id.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,8 +23,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// data folder is wrong.
 const MIN_OTHERS: usize = 2;
 
-/// Asks the other hosts for their cluster id until the result is clear. Returns `None` once any host reports `ours`.
-/// Returns another id once all hosts report that id.
+/// Asks the other hosts for their cluster id repeatedly. Returns `None` as soon as any host reports the id `ours`.
+/// Returns a foreign cluster id as soon as all hosts report that same id.
 pub(crate) async fn detect_other_cluster(
     client: &MetaClient,
     others: &[String],

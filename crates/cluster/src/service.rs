@@ -75,7 +75,8 @@ impl MetaEndpoint {
         (*reply).map_err(|refusal| CommitError::Refused(refusal.to_string()))
     }
 
-    /// Returns a member's current address from the table. The Raft membership only has the node's original address.
+    /// Returns a Raft member's current address from the cluster table. The Raft membership still holds the node's
+    /// original address, even if the node has moved.
     fn current_address(&self, member: conclave_raft::PeerAddress) -> String {
         let table = self.table.borrow();
         let known = member.node.and_then(|node| table.as_ref()?.node(node).map(|node| node.address.clone()));
@@ -122,7 +123,8 @@ impl MetaService for MetaEndpoint {
     ) -> Result<Response<Self::WatchTableStream>, Status> {
         proof::check(&self.token, request.metadata())?;
         let known = TableRevision(request.into_inner().known_revision);
-        // Revisions published during a send are skipped: the reader needs only the newest table.
+        // If the table changes several times while a response is being sent, send only the newest revision next. The
+        // client needs no intermediate revisions.
         let tables = stream::unfold((self.table.clone(), known), |(mut watch, known)| async move {
             let is_newer =
                 |table: &Option<Arc<crate::ClusterTable>>| table.as_ref().is_some_and(|table| table.revision > known);
@@ -184,8 +186,8 @@ fn status(error: CommitError) -> Status {
     match error {
         CommitError::NotLeader { leader } => {
             let mut status = Status::unavailable(message);
-            // Set `LEADER_KEY` even if the leader is unknown, with an empty value. Its presence tells the client to try
-            // another host.
+            // If the leader is unknown, still set `LEADER_KEY`, with an empty value. The presence of the key tells the
+            // client to try another host.
             if let Ok(value) = leader.unwrap_or_default().parse() {
                 status.metadata_mut().insert(LEADER_KEY, value);
             }

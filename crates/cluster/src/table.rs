@@ -1,7 +1,7 @@
-//! The cluster table: everything the metadata group owns, as one value.
+//! The cluster table: the whole state of the metadata group, as one value.
 //!
-//! A table that exists is consistent (see [`ClusterTable::check`]): it is checked when it is decoded and when a command
-//! makes a new one.
+//! Every `ClusterTable` is consistent, because [`ClusterTable::check`] runs whenever a table is decoded or a command
+//! produces a new table.
 
 pub(crate) mod wire;
 
@@ -13,8 +13,8 @@ use std::sync::Arc;
 use conclave_types::limits::MAX_SHARDS;
 use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId};
 
-/// Replica ids below this are reserved for the initial metadata replicas, numbered by position in the list of initial
-/// hosts.
+/// First replica id that the cluster table allocates. Lower ids are reserved for the initial metadata replicas, which
+/// take their ids from their host's position in the list of initial hosts.
 pub const FIRST_ALLOCATED_REPLICA: ReplicaId = ReplicaId(1_000);
 
 /// Minimum length of a secret that signs participant tokens, in bytes. Equals the output size of SHA-256.
@@ -53,12 +53,13 @@ pub struct ClusterTable {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub node: NodeUuid,
-    /// `host:port` of its internal listener.
+    /// `host:port` of the node's internal listener.
     pub address: String,
     /// The node's zone. Empty if zones are not used.
     pub zone: String,
     pub state: NodeState,
-    /// Number of the store that holds the node's replicas, from 1. A higher number means a new, empty store.
+    /// Number of the store (RocksDB database) that holds the node's replicas, starting at 1. The number rises when the
+    /// node replaces a lost store with an empty one.
     pub store: u32,
 }
 
@@ -77,7 +78,8 @@ pub enum NodeState {
 pub struct Replica {
     pub replica: ReplicaId,
     pub node: NodeUuid,
-    /// Number of the node's store to which the replica was assigned. The replica exists only in that store.
+    /// Number of the store (RocksDB database) on `node` that holds this replica. If the node replaces that store, the
+    /// replica is lost.
     pub store: u32,
 }
 
@@ -134,7 +136,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Name of a token key, as tokens carry it: 1 to 63 characters of a-z, 0-9 and hyphen.
+/// Id of a token signing key. A token names its signing key by this id. Has 1 to 63 characters of a-z, 0-9 and hyphen.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(Arc<str>);
 
@@ -306,7 +308,7 @@ pub(crate) fn check_address(address: &str) -> Result<(), TableError> {
 pub(crate) mod tests {
     use super::*;
 
-    /// Three nodes, four shards on all of them.
+    /// Returns a table with three nodes and four shards. Each shard has a replica on every node.
     pub(crate) fn sample() -> ClusterTable {
         let node = |byte: u8| NodeUuid([byte; 16]);
         let replicas = |first: u64| {

@@ -1,10 +1,10 @@
-//! Follows a cluster's table and leader hints from outside the metadata group. Used by gateways and by hosts without a
-//! metadata replica.
+//! Follows the cluster table and the leader hints from outside the metadata group. Used by gateways and by hosts
+//! without a metadata replica.
 //!
-//! The table is streamed from two members of the metadata group at once, because one may be partitioned without knowing
-//! it. Only a newer revision replaces the current one. Hosts outside the metadata group serve the table too, but are
-//! used for only seconds at a time. Otherwise such hosts could stream from each other in a cycle and never get an
-//! update.
+//! The client streams the table from two members of the metadata group at once, because one member may be cut off by a
+//! network partition without knowing it. A received table replaces the current table only if its revision is newer.
+//! Hosts outside the metadata group also serve the table, but the client streams from such a host for only seconds at a
+//! time. Without this time limit, those hosts could stream from each other in a cycle and never get an update.
 //!
 //! Leader hints are streamed from every host, because each host reports only the shards that it leads.
 
@@ -74,7 +74,8 @@ impl TableClient {
         }
     }
 
-    /// Accepts a table obtained elsewhere, if it is newer than the current one.
+    /// Replaces the current cluster table with `table` if `table` is newer. Used for tables that did not arrive through
+    /// this client's own streams.
     pub(crate) fn offer(&self, table: Arc<ClusterTable>) {
         self.follower.update_table(table, "this host");
     }
@@ -138,7 +139,8 @@ impl Follower {
         }
     }
 
-    /// Returns the hosts to stream the table from: members of the metadata group first, then the other seeds.
+    /// Returns the hosts to stream the cluster table from. The members of the metadata group come first, then the
+    /// remaining seed addresses.
     fn table_sources(&self) -> Vec<Source> {
         let table = self.table.borrow().clone();
         let members: Vec<String> = match &table {
@@ -259,7 +261,7 @@ enum Source {
     Other(String),
 }
 
-/// Tells if a stream delivered any message before it ended. If it did, the reconnect backoff is reset.
+/// Tells whether a stream delivered any message before it ended. A delivered message resets the reconnect backoff.
 enum Received {
     Something,
     Nothing,

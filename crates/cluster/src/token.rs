@@ -28,7 +28,8 @@ pub(crate) enum Purpose {
     Peer,
     /// Calls of the metadata service.
     Meta,
-    /// A host's answer to a probe of its identity. The proof covers the caller's nonce.
+    /// The proof in a host's response when another host asks for its identity. The HMAC includes the asking host's
+    /// nonce.
     Probe,
     /// The proof stored in a data folder, to recognize the token at the next start.
     Folder,
@@ -65,7 +66,7 @@ impl ClusterToken {
             Purpose::Folder => b"conclave folder 1",
         });
         for part in parts {
-            // Lengths keep ("ab", "c") apart from ("a", "bc").
+            // Prefix each part with its length, so that ("ab", "c") and ("a", "bc") give different HMACs.
             mac.update(&(part.len() as u64).to_be_bytes());
             mac.update(part);
         }

@@ -1,7 +1,8 @@
-//! Accepts the storable parts of an update and reports the parts that were left out.
+//! Extracts the parts of an update that the server can store, and reports the parts that it leaves out.
 //!
-//! An editor sends everything the room lacks in one update, and its later edits depend on that update. Rejecting the
-//! whole update for one oversized picture would block the editor permanently, so each part is checked separately:
+//! An editor sends everything the room lacks in one update, and its later edits depend on that update. If the server
+//! rejected the whole update for one oversized picture, the editor could never sync again. Each part is therefore
+//! checked separately:
 //!
 //! | part | result |
 //! |---|---|
@@ -9,8 +10,8 @@
 //! | after a clock gap, or dependent on such a part | not applied yet; [`Accepted::missing`] lists the clocks it needs |
 //! | everything else | kept, in updates that can be pushed one after the other |
 //!
-//! The deleted element keeps the clocks of the omitted content, so dependent edits can still be applied. Once the
-//! writer has applied [`Accepted::repair`], its document matches the room's.
+//! The deleted element that replaces omitted content has the same clocks, so edits that depend on those clocks can
+//! still be applied. Once the editor has applied [`Accepted::repair`], its document matches the room's.
 
 mod dependencies;
 mod left_out;
@@ -32,29 +33,31 @@ use left_out::RootFinder;
 /// The result of [`accept`] for one update.
 #[derive(Debug, Default)]
 pub struct Accepted {
-    /// Updates to push, in order. No update depends on a later update.
+    /// The updates to store, in order. No update in the list depends on a later update.
     pub parts: Vec<Bytes>,
     /// Elements that can never be stored, regardless of the document's state.
     pub left_out: Vec<LeftOut>,
-    /// An update that deletes the omitted elements, so that the writer's document matches the room's.
+    /// An update that deletes the elements in `left_out`. Applying it makes the sender's copy of the document match the
+    /// server's copy.
     pub repair: Option<Bytes>,
-    /// The clocks, one per client, that the document needs before the rest of the update can be applied. Empty if
-    /// nothing remains to be applied.
+    /// The clocks that the document must reach, one per Yjs client, before the blocks that were held back can be
+    /// applied. Empty if no block was held back.
     pub missing: Vec<RequiredClock>,
 }
 
-/// Splits an update, which may be as large as a whole document, into storable parts and omitted elements.
+/// Splits an editor's update into smaller updates that the server can store, and reports the elements that the server
+/// must omit. The update may be as large as a whole document.
 ///
-/// `known` is the target document's state vector, or a subset of it. The update is cut where it depends on clocks that
-/// are missing. If `known` is `None`, the document is assumed to have all dependencies. No part exceeds `max_bytes` or
-/// the maximum update size.
+/// `known` is the target document's state vector, or a subset of it. Blocks that depend on clocks which the document
+/// lacks are held back. If `known` is `None`, the document is assumed to have all dependencies. No returned part
+/// exceeds `max_bytes` or the maximum update size.
 ///
 /// Takes time nearly linear in the update's size. Blocks are copied unchanged.
 ///
 /// # Errors
 ///
-/// Returns the errors of [`admit`](crate::admit) if the update is malformed or its blocks have cyclic dependencies, and
-/// the errors of [`split`](crate::split()) if it exceeds the size or element limit of a message.
+/// - The errors of [`admit`](crate::admit) if the update is malformed or its blocks have cyclic dependencies.
+/// - The errors of [`split`](crate::split()) if the update has more bytes or elements than one client message may have.
 pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Result<Accepted, UpdateError> {
     let largest = max_bytes.min(MAX_UPDATE_BYTES);
     let sizes = Sizes { usual: largest.min(UPDATE_PART_BYTES), largest };
@@ -79,8 +82,8 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
         let mut deletion = vec![0];
         write_deletions(clocks().collect(), &mut deletion);
         repair = Some(Bytes::from(deletion));
-        // Other editors may have received the omitted elements directly from their author. Add the deletion of these
-        // elements to the updates for the room too, so that those editors also remove them.
+        // Other editors may have received the omitted elements directly from their author. Also store a deletion of the
+        // omitted elements, so that those editors remove them when they sync with the room.
         deleted.extend(clocks());
         deleted = joined(deleted);
     }
@@ -88,7 +91,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
     Ok(Accepted { parts: parts.finish(), left_out, repair, missing })
 }
 
-/// Removes the types that the update nests deeper than the nesting limit.
+/// Removes the shared types that are nested deeper than `MAX_NESTED_TYPES` from the update.
 fn shallow(
     update: Bytes,
     finder: &mut RootFinder<'_>,

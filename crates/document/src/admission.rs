@@ -1,11 +1,12 @@
 //! Validates an update before it is stored and relayed, and extracts the clocks that it adds and requires.
 //!
 //! [`validate`] reads only the update's bytes, not the document. It takes linear time, does not recurse, and never
-//! allocates based on a client-supplied count. Together with `UpdateClocks::fit` it upholds this crate's main
-//! invariant: a stored history has no clock gaps, so yrs never keeps part of it as pending.
+//! allocates based on a client-supplied count. [`validate`] and `UpdateClocks::fit` together ensure that the stored
+//! updates of a document have no clock gaps, which is this crate's main invariant. Without gaps, yrs can apply every
+//! stored update at once and keeps none pending.
 //!
-//! Two checks need the document: that an element's parent is a shared type, and that its two neighbours have the same
-//! parent. These checks run when the document is loaded ([`places`](crate::places)).
+//! Two checks need the document: an element's parent must be a shared type, and an element's two neighbours must have
+//! the same parent. These checks run when the document is loaded ([`places`](crate::places)).
 
 mod causality;
 mod trial_apply;
@@ -71,12 +72,14 @@ pub fn validate(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(update, Bounds::UPDATE).map(|survey| survey.clocks)
 }
 
-/// Returns the clocks of a stored base or update. Allows more bytes and clients than a single update may have.
+/// Returns the clocks of a stored update or of a document's stored snapshot. Accepts more bytes and Yjs clients than a
+/// new update may have.
 pub fn clocks_of(piece: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(piece, Bounds::DOCUMENT).map(|survey| survey.clocks)
 }
 
-/// Runs [`validate`], then decodes the update with yrs and, if it is small, applies it as a trial.
+/// Runs [`validate`], then checks that yrs can decode the update. If the update is small, also checks that yrs can
+/// apply it to a stub document.
 ///
 /// For a 20-byte keystroke update, validation takes 0.12 us and the whole call 3 us.
 pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
@@ -100,7 +103,8 @@ pub(crate) struct Survey {
     /// False if all elements are plain list items directly in root types. True if any element is a shared type, is
     /// inside a nested type, has a map key or is garbage-collected.
     pub is_structured: bool,
-    /// The added clock ranges in causal order. Set only if the update has blocks of several clients.
+    /// The clock ranges that the update inserts, each after the ranges that it depends on. Empty unless the update has
+    /// blocks of several Yjs clients.
     pub steps: Vec<AddedClocks>,
     /// Elements that are the parent of another element.
     parents: Vec<Id>,

@@ -17,15 +17,15 @@ use crate::load::{DocumentError, Pieces, transact};
 pub use patch::{MAX_PATCH_OPERATIONS, Patch};
 pub use text::TextEdit;
 
-/// Maximum number of bytes that one change may scan, assuming that each operation scans the whole document. This allows
-/// about 1,000 operations on a 2 MiB document, or 64 on a document of maximum size. Scanning this much takes about as
-/// long as loading a document of maximum size.
+/// Maximum number of bytes that one change may scan, assuming that each operation scans the whole document. The limit
+/// allows about 1,000 operations on a 2 MiB document, or 64 on a document of maximum size. A change at the limit takes
+/// about as long as loading a document of maximum size.
 const MAX_SCANNED_BYTES: usize = 2 << 30;
 
 /// A requested change to a document.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
-    /// Sequential edits to the text in the root type `root`.
+    /// Edits to the text in the root type `root`, applied one after another.
     Text {
         root: String,
         edits: Vec<TextEdit>,

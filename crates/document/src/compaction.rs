@@ -1,13 +1,14 @@
 //! Document compaction: merges a document's stored snapshot (the base) and its later updates (the tail) into a new
 //! base.
 //!
-//! Deleted content is garbage-collected, as Yjs does by default, and only its clocks remain. Replicas may compact at
-//! different times and still agree, for two reasons:
+//! Compaction garbage-collects deleted content, as Yjs does by default, and keeps only the content's clocks. Replicas
+//! may compact at different times and still have the same document, for two reasons:
 //! - A garbage-collected element still determines the order of its neighbours.
-//! - Content inserted into a garbage-collected type is collected too. Without compaction, it would have been deleted.
+//! - A later insertion into a garbage-collected shared type is garbage-collected as well. A replica that has not
+//!   compacted yet deletes the same insertion, so the content is invisible on both replicas.
 //!
-//! The bytes may differ between replicas, but the state vector and delete set do not. The new base is returned only
-//! after it has been reloaded and its state vector and delete set were verified.
+//! The encoded bytes may differ between replicas, but the state vector and delete set do not. Before returning the new
+//! base, compaction reloads it and verifies its state vector and delete set.
 
 use bytes::Bytes;
 use conclave_types::{AddedClocks, Clocks, YjsClient};
@@ -18,7 +19,7 @@ use crate::admission::UpdateError;
 use crate::guard::Panicked;
 use crate::load::{DocumentError, Loaded, Pieces};
 
-/// The reason why compaction failed. The old base and tail must be kept.
+/// The reason why document compaction failed. The caller must keep the document's old snapshot and updates.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompactionError {
     #[error(transparent)]

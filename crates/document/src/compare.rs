@@ -14,9 +14,9 @@ use crate::view::to_json;
 /// The changes that turn the older state into the newer state.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Comparison {
-    /// Changes to the root types that are texts, or XML in its string form.
+    /// Changes to each root type that is a text or XML. XML is compared as a string.
     pub texts: Vec<(String, Vec<TextChange>)>,
-    /// JSON Patch operations for all other root types.
+    /// JSON Patch operations for the root types that are neither text nor XML.
     pub patch: Vec<Value>,
 }
 
@@ -49,7 +49,8 @@ pub fn compare(from: State<'_>, to: State<'_>) -> Result<Comparison, DocumentErr
     Ok(comparison)
 }
 
-/// Returns the non-empty root types as JSON. An empty root type has no known kind.
+/// Returns the root types as JSON. Omits empty root types, because Yjs does not record whether they are maps, arrays or
+/// texts.
 fn roots(state: State<'_>) -> Result<Map<String, Value>, DocumentError> {
     let Value::Object(mut roots) = to_json(state.base, state.tail)? else { return Ok(Map::new()) };
     roots.retain(|_, value| match value {
@@ -94,7 +95,8 @@ fn change(path: &str, old: &Value, new: &Value, patch: &mut Vec<Value>) {
     }
 }
 
-/// Appends the operations for an array back to front, so that earlier indexes of the old array stay valid.
+/// Appends the JSON Patch operations that turn the array `old` into `new`. The operations start at the end of the
+/// array, so that no operation shifts the indexes used by the following operations.
 fn change_array(path: &str, old: &[Value], new: &[Value], patch: &mut Vec<Value>) {
     let mut names: HashMap<String, u32> = HashMap::new();
     let mut named = |values: &[Value]| -> Vec<u32> {

@@ -1,11 +1,12 @@
-//! Uses the delete set of an editor's sync reply to skip or shrink the reply.
+//! Skips or shrinks an editor's sync reply (the update that it sends in response to a state vector), using the reply's
+//! delete set.
 //!
-//! Clocks do not show which deletions are new, so Yjs includes its whole delete set in every reply to a state vector.
-//! If a client has just received the document and replies with only deletions, the server usually has them all, and the
-//! reply can be skipped.
+//! A state vector does not show which deletions the server already has. Yjs therefore includes its whole delete set in
+//! every sync reply. A client that has just received the document may reply with deletions only. The server usually has
+//! all of those deletions already, and can then skip the reply.
 //!
 //! Yjs also sends deleted content in full while the user can still undo or redo it, for example an undone paste.
-//! Removing that content shrinks the reply.
+//! Removing the deleted content shrinks the reply.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,8 @@ pub struct Deletions {
     has_blocks: bool,
 }
 
-/// True if `answer` adds nothing to `updates`: it has no insertions, and `updates` already contain all its deletions.
+/// True if the update `answer` adds nothing to the stored `updates`. That is the case if `answer` inserts nothing and
+/// `updates` already contain all of its deletions.
 pub fn is_redundant_update<'a>(
     updates: impl IntoIterator<Item = &'a [u8]>,
     answer: &[u8],
@@ -63,12 +65,13 @@ struct Collecting<'a> {
     update: &'a [u8],
     deletions: Deletions,
     bytes: Vec<u8>,
-    /// Offset in `update` up to which it has been copied to `bytes`.
+    /// Number of leading bytes of `update` that have already been processed into `bytes`.
     copied: usize,
 }
 
 impl Visitor for Collecting<'_> {
-    /// Treats an unstorable block like any other. [`accept`](crate::accept()) checks it later.
+    /// Handles a block with unsupported content like any other block. [`accept`](crate::accept()) later decides whether
+    /// to store the block.
     fn flawed(&mut self, block: &Block, _: UpdateError) -> Result<(), UpdateError> {
         self.block(block)
     }
@@ -188,7 +191,8 @@ mod tests {
 
     #[test]
     fn collect_drops_deleted_content_and_keeps_its_clocks() {
-        // Three elements: "paste" in the text `t`, "b" after it, and a map entry. The first and the last are deleted.
+        // Build an update with three elements: "paste" in the text `t`, "b" after "paste", and a map entry. The update
+        // also deletes "paste" and the map entry.
         let [paste, typed] = [&[4, 1, 1, b't', 5, b'p', b'a', b's', b't', b'e'][..], &[0x84, 1, 4, 1, b'b']];
         let value = [0x28, 1, 1, b'm', 1, b'k', 1, 125, 5];
         let deleted = [1, 1, 2, 0, 5, 6, 1];

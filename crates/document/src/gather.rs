@@ -1,8 +1,8 @@
 //! Merges consecutive updates into one, working directly on their bytes.
 //!
-//! A fast typist sends further keystrokes before the first has been forwarded. Merged into one update, they cost the
-//! room and its subscribers as much as one keystroke. The merged update is equivalent: blocks are copied unchanged,
-//! except that consecutively typed text becomes one block, as in Yjs itself.
+//! A fast typist sends further keystrokes before the first has been forwarded. One merged update costs the room and its
+//! subscribers only as much as a single keystroke. The merged update has the same effect as the original updates.
+//! Consecutively typed text becomes one block, as in Yjs itself. All other blocks are copied unchanged.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,7 @@ struct Section {
     text: Option<Text>,
 }
 
-/// The section's last block, if it is text that the next block may extend.
+/// A client's last block in the merged update, if that block is text. The next block may still append to the text.
 struct Text {
     head: Vec<u8>,
     right: Option<Id>,

@@ -1,7 +1,8 @@
 //! Computes the differences (hunks) between two sequences.
 //!
-//! Elements are numbers: the caller gives equal elements the same number. The diff is short but not always minimal,
-//! because the work is bounded. A region that differs too much is reported as replaced.
+//! The caller represents each element as a number, and gives equal elements the same number. The search has a step
+//! limit, so the diff is short but not always minimal. A region with too many differences is reported as one
+//! replacement.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -26,11 +27,11 @@ pub fn hunks(old: &[u32], new: &[u32]) -> Vec<Hunk> {
     found
 }
 
-/// Returns the differences between two texts, given as characters. `same` lists, in order, index pairs that must stay
-/// matched.
+/// Returns the differences between two texts, given as characters. `same` lists, in ascending order, pairs of an index
+/// in `old` and an index in `new` that the diff must treat as unchanged.
 ///
-/// Compares lines first, then words, then characters. This keeps the parts that a person would consider unchanged, and
-/// the cost of a long text depends on its number of lines.
+/// Compares lines first, then words, then characters. Starting with lines keeps the parts that a person would consider
+/// unchanged. It also makes the cost for a long text depend on the number of lines.
 pub fn text_hunks(old: &[u32], new: &[u32], same: Vec<(usize, usize)>) -> Vec<Hunk> {
     let by_words = |hunk| refine(old, new, hunk, |before, next| is_word(before) != is_word(next) || !is_word(next));
     let by_lines = |_: &[u32], _: &[u32], gap: Hunk, found: &mut Vec<Hunk>| {
@@ -47,8 +48,8 @@ fn is_word(character: u32) -> bool {
     char::from_u32(character).is_some_and(char::is_alphanumeric)
 }
 
-/// Splits a hunk into tokens (lines or words) and compares these. `cuts` is true if a token ends between two
-/// characters.
+/// Splits the old and the new side of a hunk into tokens (lines or words) and diffs the tokens. `cuts(a, b)` must
+/// return true if a token ends between the characters `a` and `b`.
 fn refine(old: &[u32], new: &[u32], hunk: Hunk, cuts: impl Fn(u32, u32) -> bool) -> Vec<Hunk> {
     let mut names = HashMap::new();
     let (old, new) = (&old[..hunk.old.end], &new[..hunk.new.end]);
@@ -163,8 +164,9 @@ fn walk_back(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> V
     let (mut left, mut right) = (old.len(), new.len());
     let mut pairs = Vec::new();
     for (edits, reach) in trace.iter().enumerate().rev() {
-        // `reach` holds the furthest index in `old` on each diagonal after `edits` edits. The current position is one
-        // edit further, so look up the diagonal that it was reached from.
+        // `reach` holds, for each diagonal of Myers' edit graph, the furthest index in `old` after `edits` edits. The
+        // current position took `edits + 1` edits. Find the neighbouring diagonal from which the last of these edits
+        // started.
         let known = |diagonal: usize| {
             let index = (diagonal + edits).checked_sub(middle)?;
             reach.get(index).copied().filter(|_| index % 2 == 0)
@@ -209,8 +211,9 @@ fn anchors(old: &[u32], new: &[u32]) -> Vec<(usize, usize)> {
         .filter(|(_, element)| in_old.get(element).is_some_and(Option::is_some))
         .filter_map(|(at, element)| Some((at, (*in_new.get(element)?)?)))
         .collect();
-    // Find the longest subsequence of `pairs` whose indexes in `new` ascend. For each length, `lasts` holds the pair
-    // with the lowest such index that ends a subsequence of that length. `before` holds each pair's predecessor.
+    // Find the longest subsequence of `pairs` whose indexes in `new` ascend (patience sorting). `lasts[n]` is the last
+    // pair of the best subsequence of length `n + 1`. The best subsequence is the one that ends at the lowest index in
+    // `new`. `before` holds each pair's predecessor in its subsequence.
     let (mut lasts, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
     for (index, (_, place)) in pairs.iter().enumerate() {
         let length = lasts.partition_point(|last| pairs[*last].1 < *place);
@@ -275,7 +278,8 @@ mod tests {
         fn text_hunks_turn_the_old_text_into_the_new(old in "[ab \n,é🌍]{0,40}", new in "[ab \n,é🌍]{0,40}") {
             let [old, new] = [old, new].map(|text| text.chars().map(u32::from).collect::<Vec<_>>());
             prop_assert_eq!(rebuilt(&old, &new, &text_hunks(&old, &new, Vec::new())), new.clone());
-            // Pairs passed in as matched must stay matched, even if another alignment exists.
+            // Pass some equal characters as `same`. No hunk may touch these characters, even if another diff is
+            // possible.
             let same: Vec<_> = anchors(&old, &new).into_iter().step_by(2).collect();
             let hunks = text_hunks(&old, &new, same.clone());
             prop_assert_eq!(rebuilt(&old, &new, &hunks), new);
@@ -292,7 +296,7 @@ mod tests {
 
     #[test]
     fn diff_beyond_the_edit_limit_still_matches_unique_elements() {
-        // Replace every second of 8,000 elements, so that the edit distance exceeds `MAX_EDITS`.
+        // Replace every other one of 8,000 elements, so that the edit distance exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();
         let hunks = hunks(&old, &new);

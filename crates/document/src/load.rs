@@ -1,11 +1,11 @@
 //! Loads a stored document into yrs.
 //!
-//! Updates are applied in transactions of a few hundred, because one large transaction is slow. yrs merges
-//! consecutively typed text only on commit. Until then every keystroke is its own block, and each block split shifts a
-//! long list. A recorded editing trace of 260,000 edits takes 2.1 s in a single transaction.
+//! Each transaction applies a few hundred updates, because one large transaction is slow. yrs merges consecutively
+//! typed text only on commit. Before the commit, every keystroke is its own block, and splitting any block shifts a
+//! long list of blocks in memory. A recorded editing trace of 260,000 edits takes 2.1 s in a single transaction.
 //!
-//! A document with subdocuments is still applied in a single transaction. If a subdocument were inserted in one
-//! transaction and deleted in another, garbage collection of its element would leave a dangling reference.
+//! As an exception, a document with subdocuments is loaded in a single transaction. If one transaction inserted a
+//! subdocument and a later one deleted it, garbage collection would leave a dangling reference in yrs.
 
 use std::borrow::Cow;
 use std::mem::ManuallyDrop;
@@ -67,8 +67,8 @@ impl Deref for Document {
 }
 
 impl Loaded {
-    /// Creates an empty document with automatic garbage collection and formatting cleanup disabled. Otherwise yrs would
-    /// add deletions that no client made.
+    /// Creates an empty document with automatic garbage collection and formatting cleanup disabled. With these features
+    /// enabled, yrs would add deletions that no client made.
     pub fn empty(client: YjsClient) -> Self {
         let mut options = Options::with_guid_and_client_id("".into(), ClientID::new(client.0));
         options.offset_kind = OffsetKind::Utf16;
@@ -120,9 +120,9 @@ impl Loaded {
         })
     }
 
-    /// Deletes every element, to break the reference cycles between the document and its subdocuments. Garbage
-    /// collection runs in a separate transaction, so that no element is freed while yrs is still notifying the
-    /// subdocuments.
+    /// Deletes every element, to break the reference cycles between the document and its subdocuments. yrs notifies the
+    /// subdocuments during the deleting transaction, and no element may be freed until yrs has finished. Garbage
+    /// collection therefore runs in a second transaction.
     fn break_subdocument_cycles(&self) -> Result<(), DocumentError> {
         let clocks = self.clocks()?;
         let ranges = clocks.into_iter().map(|(client, clock)| {
@@ -142,7 +142,7 @@ impl Loaded {
 impl Drop for Loaded {
     fn drop(&mut self) {
         if self.subdocuments {
-            // On failure the document leaks. `drop` cannot report the error.
+            // If breaking the reference cycles fails, the document's memory leaks. `drop` cannot report the error.
             let _ = guard::catch(|| self.break_subdocument_cycles());
         }
     }
@@ -150,8 +150,9 @@ impl Drop for Loaded {
 
 /// Runs `work` in a transaction and commits it.
 ///
-/// Dropping a yrs transaction commits it, and the commit may panic. If that happened while a panic in `work` is
-/// unwinding, the process would abort. The transaction is therefore dropped afterwards, in a separate `catch`.
+/// Dropping a yrs transaction commits it, and the commit may panic. If the commit panicked while a panic in `work` is
+/// unwinding, the process would abort. This function therefore catches a panic in `work` first, and then drops the
+/// transaction in a separate `catch`.
 pub fn transact<T>(doc: &Document, work: impl FnOnce(&mut TransactionMut<'_>) -> T) -> Result<T, Panicked> {
     stack::with_stack_for_depth(doc.levels, || transact_on_current_stack(doc, work))
 }
@@ -207,7 +208,7 @@ impl<'a> Pieces<'a> {
             updates.extend(steps::decode(piece, survey)?);
         }
         let mut loaded = Loaded::empty(client);
-        // Leave room for the nesting that an edit may add.
+        // Size the stack for a deeper document, because a later edit may add nested types.
         loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
         if self.surveys.iter().any(|survey| survey.subdocuments > 0) {
@@ -222,7 +223,8 @@ impl<'a> Pieces<'a> {
     }
 }
 
-/// Checks that each update depends only on earlier updates, so that yrs never keeps one pending.
+/// Checks that each update depends only on earlier updates. yrs would keep an update with a missing dependency pending
+/// instead of applying it.
 fn check_causal_order(surveys: &[Survey]) -> Result<(), DocumentError> {
     let mut clocks = Clocks::new();
     for update in surveys.iter().map(|survey| &survey.clocks) {

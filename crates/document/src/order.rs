@@ -42,8 +42,8 @@ impl<F: FnMut(&Block) -> Result<(), UpdateError>> Visitor for BlockCallback<F> {
     fn section(&mut self, _: YjsClient, _: u64, _: u64) {}
 }
 
-/// The offset of each client's first block. The blocks are not kept in memory, because an update can have sixteen
-/// million.
+/// Records the byte offset of each client's first block in an update. The parsed blocks are not kept in memory, because
+/// one update can have sixteen million blocks.
 #[derive(Default)]
 struct Sections {
     places: Vec<ClientReadPosition>,

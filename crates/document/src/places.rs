@@ -41,7 +41,7 @@ pub const MAX_NESTED_TYPES: usize = 4_096;
 /// this uses an eighth of a thread's 2 MiB.
 pub const MAX_REPLICA_NESTING: usize = 256;
 
-/// Index of the positions of a document's elements, extended with each update.
+/// Index that records which shared type contains each element of a document. Each new update is added to the index.
 #[derive(Debug)]
 pub struct Places {
     /// Policy for elements that are nested too deeply.
@@ -62,8 +62,9 @@ enum Depth {
     Cut(Vec<AddedClocks>),
 }
 
-/// Placeholder parent types, used when a single update is indexed without the rest of its document. Elements that the
-/// update refers to but does not contain are assumed to be in `ELSEWHERE`, and their children in `INSIDE_ELSEWHERE`.
+/// Placeholder parent types, used when a single update is indexed without the rest of its document. An element that the
+/// update refers to but does not contain is assumed to be in `ELSEWHERE`. The children of that element are assumed to
+/// be in `INSIDE_ELSEWHERE`.
 const ELSEWHERE: TypeNumber = 0;
 const INSIDE_ELSEWHERE: TypeNumber = 1;
 
@@ -83,13 +84,14 @@ struct Elements {
     end: u64,
 }
 
-/// Elements with consecutive clocks and the same container. A run ends where the next run starts.
+/// Elements of one client with consecutive clocks and the same parent. The range starts at clock `from` and ends where
+/// the client's next `Run` starts.
 #[derive(Debug)]
 struct Run {
     from: u64,
     container: Container,
-    /// If the elements are shared types, the number that this index assigned to the first of them. The others are
-    /// numbered consecutively.
+    /// Set if the elements are shared types, which this index identifies by number. Holds the number of the first type;
+    /// the following types have consecutive numbers.
     types: Option<TypeNumber>,
 }
 
@@ -123,20 +125,20 @@ impl Places {
         self.depths.iter().copied().max().map_or(0, usize::from)
     }
 
-    /// Indexes the elements of an update and returns bytes that yrs can apply safely. Only elements with impossible
-    /// positions are changed.
+    /// Adds the elements of an update to the index, and returns the update in a form that yrs can apply safely. Changes
+    /// only the elements whose parent or neighbours are impossible.
     ///
     /// # Errors
     ///
-    /// Returns [`UpdateError::TypeNesting`] if the update nests types too deeply. Some of its elements are then already
-    /// indexed; see [`forget`](Self::forget).
+    /// Returns [`UpdateError::TypeNesting`] if the update nests types too deeply. After this error, some of the
+    /// update's elements remain in the index. Remove them with [`forget`](Self::forget).
     pub fn add<'a>(&mut self, update: &'a [u8], survey: &Survey) -> Result<Cow<'a, [u8]>, UpdateError> {
         let mut amended = Amended::default();
         visit_blocks_in_causal_order(update, survey, |block| self.add_block(update, block, &mut amended))?;
         Ok(amended.finish(update, survey))
     }
 
-    /// The clock up to which a client's elements are known.
+    /// Returns the clock up to which this index contains the client's elements.
     pub fn end(&self, client: YjsClient) -> u64 {
         self.clients.get(&client).map_or(0, |elements| elements.end)
     }
@@ -181,12 +183,13 @@ impl Places {
         Ok(())
     }
 
-    /// Returns the container of a block's elements, and the correction that yrs needs to put them there.
+    /// Determines which shared type contains the block's elements. Also returns how the block must be corrected so that
+    /// yrs inserts the elements into that type.
     fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Container, Correction) {
         let goes_on = block.clock < known;
         let place = match block.place {
-            // If the start of the block is already in the document, its new elements follow the client's last known
-            // element. Ignore the parent that the block claims.
+            // The document may already have the first elements of the block. In that case the remaining elements go
+            // after the client's last known element, and the parent that the block names is ignored.
             Place::Root { .. } | Place::Inside { .. } if goes_on => Place::Beside { left: None, right: None },
             place => place,
         };
@@ -226,7 +229,7 @@ impl Places {
         number
     }
 
-    /// Assigns and returns a type number if the element is a new type.
+    /// If the element is a shared type, assigns it the next free `TypeNumber` and returns that number.
     fn number(&mut self, container: Container, content: Content) -> Option<TypeNumber> {
         let Container::In { of, .. } = container else { return None };
         (content == Content::Type).then(|| {

@@ -57,18 +57,19 @@ pub struct Replica {
     loaded: Loaded,
     client: YjsClient,
     texts: HashMap<String, TextRef>,
-    /// State for the fast edit path. `None` once an update from another client has been applied.
+    /// Index that lets local edits skip the slow position search in yrs. `None` once an update from another client has
+    /// been applied.
     sole_writer: Option<SoleWriter>,
-    /// True if any text may contain a surrogate pair. While it is false, edits skip the check that they do not split a
-    /// pair.
+    /// True if any text may contain a UTF-16 surrogate pair. While this is false, an edit need not check whether it
+    /// splits a surrogate pair.
     may_hold_pairs: bool,
     places: Places,
     /// Updates whose dependencies have not arrived yet.
     waiting: Vec<(Bytes, Survey)>,
 }
 
-/// Maximum number of updates that wait for their dependencies. Updates normally arrive in order. Only updates sent
-/// while the client is first opening the document can arrive early.
+/// Maximum number of buffered updates whose dependencies have not arrived yet. Updates normally arrive in order. An
+/// update can arrive before its dependencies only while the client is first opening the document.
 const MAX_WAITING: usize = 4_096;
 
 #[derive(Default)]

@@ -1,8 +1,9 @@
 //! Restores an earlier state of a document by means of an ordinary update.
 //!
-//! The history is not rewound: the update deletes content added since then and reinserts content deleted since then. It
-//! touches only the differences. Types and characters are matched by their Yjs ids, and other values by equality.
-//! Concurrent edits elsewhere therefore survive, and other editors' undo stacks keep working.
+//! A restore does not rewind the history. The update deletes content that was added after the earlier state, and
+//! reinserts content that was deleted after it. The update touches only the content that differs, so concurrent edits
+//! elsewhere survive and other editors' undo stacks keep working. To find the differences, shared types and characters
+//! are matched by their Yjs ids, and other values by equality.
 
 mod identity;
 mod text;
@@ -42,7 +43,7 @@ impl From<Panicked> for RestoreError {
     }
 }
 
-/// A state of a document: a self-contained base update and the updates applied after it.
+/// A document at one point in time: a self-contained update (`base`) and the updates applied after it (`tail`).
 #[derive(Debug, Clone, Copy)]
 pub struct State<'a> {
     pub base: Option<&'a [u8]>,
@@ -95,11 +96,12 @@ fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> 
     })
 }
 
-/// Walks the present and the past document in parallel. The nesting limit enforced on loading bounds the recursion.
+/// Edits the present document to match its earlier version, walking both recursively. The recursion depth is bounded,
+/// because loading a document enforces the nesting limit.
 struct Restorer<'a, 'b, 'c> {
     txn: &'a mut TransactionMut<'b>,
-    /// Transaction on the earlier state of the document, which is never modified. It is mutable only because yrs
-    /// requires that to report the ids of characters.
+    /// Transaction on the earlier version of the document, which is never modified. yrs needs a mutable transaction to
+    /// report the ids of characters.
     past: &'a mut TransactionMut<'c>,
     identities: &'a mut Identities,
 }
@@ -130,7 +132,8 @@ impl Restorer<'_, '_, '_> {
         }
     }
 
-    /// True if `found` already equals `wanted`, or was edited in place to equal it.
+    /// Edits `found` in place to equal `wanted` if both are shared types of the same kind. Returns true if the two
+    /// values are equal afterwards.
     fn becomes(&mut self, found: &Out, wanted: &Out) -> bool {
         match (branch(found), branch(wanted)) {
             (Some(found), Some(wanted)) if found.type_ref() == wanted.type_ref() => {
@@ -168,7 +171,7 @@ impl Restorer<'_, '_, '_> {
         self.same(&found[..left], &wanted[..right]);
     }
 
-    /// Restores the content of elements that exist in both states.
+    /// Restores the content of array elements that exist in both the present and the earlier version.
     fn same(&mut self, found: &[Out], wanted: &[Out]) {
         found.iter().zip(wanted).for_each(|(found, wanted)| self.fill(found, wanted));
     }
@@ -188,13 +191,13 @@ impl Restorer<'_, '_, '_> {
     }
 }
 
-/// True if the type must be treated as text. Any type that contains characters or formatting counts, because it cannot
-/// be iterated as an array.
+/// True if the shared type must be restored as a text. This includes any type that contains characters or formatting,
+/// because yrs cannot iterate over that type as an array.
 fn is_text(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
     match branch.type_ref() {
         TypeRef::Text | TypeRef::XmlText => true,
-        // Read the type as a text. For an array without characters, `diff` returns only the nested types, so any other
-        // piece means that the type contains text.
+        // Find out whether the type contains text by reading it as a text with `diff`. `diff` returns characters as
+        // `Out::Any`. For an array without text, `diff` returns only the nested types.
         _ => {
             let pieces = TextRef::from(branch).diff(txn, YChange::identity);
             pieces.iter().any(|piece| matches!(piece.insert, Out::Any(_)))
@@ -234,8 +237,9 @@ fn emptied(value: &Out) -> In {
 
 /// Assigns numbers to the elements of two document states for diffing. Matching elements get the same number.
 ///
-/// A shared type that exists in both states is matched by its Yjs id. Any other shared type is matched by content. A
-/// copy that an earlier restore inserted has a new id, and would otherwise be replaced again.
+/// A shared type that exists in both states is matched by its Yjs id. Any other shared type is matched by content.
+/// Matching by content matters after an earlier restore, which reinserts a deleted type as a copy with a new id.
+/// Matching by id alone would replace that copy again.
 struct Names {
     in_both: HashSet<BranchID>,
     numbers: HashMap<Name, u32>,

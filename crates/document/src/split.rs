@@ -31,8 +31,8 @@ pub fn split(update: &Bytes, max_bytes: usize) -> Result<Vec<Bytes>, UpdateError
     split_with_size_limits(update, Sizes { usual: max_bytes, largest: max_bytes })
 }
 
-/// Like [`split`], but an indivisible element above `usual_bytes` gets its own larger part, up to the maximum update
-/// size.
+/// Like [`split`], but accepts an element that is larger than `usual_bytes` and cannot be split, such as a picture.
+/// That element gets a part of its own, which may be as large as the maximum update size.
 pub fn split_allowing_large_elements(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_with_size_limits(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
 }

@@ -15,7 +15,7 @@ pub enum VectorError {
     RepeatedClient { client: YjsClient },
 }
 
-/// Minimum size of an entry: one byte each for client and clock.
+/// Minimum size of a state vector entry: one byte for the client id and one for the clock.
 const MIN_ENTRY_BYTES: u64 = 2;
 
 /// Decodes a state vector. Checks the declared count against the input length before allocating. Empty input is an
@@ -57,7 +57,7 @@ pub fn encode_state_vector(clocks: &Clocks) -> Bytes {
 }
 
 /// True if a client with the state vector `clocks` already has the whole update. Always false for an update with
-/// deletions, because clocks do not show deletions.
+/// deletions, because a state vector does not show which deletions a client has.
 pub fn covers(clocks: &Clocks, added: &UpdateClocks) -> bool {
     let known = |client: &YjsClient| clocks.get(client).copied().unwrap_or_default();
     !added.deletes && added.added.iter().all(|added| added.to <= known(&added.client))

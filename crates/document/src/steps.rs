@@ -1,9 +1,10 @@
-//! Splits an update with many clients into single-client updates before yrs applies it.
+//! Splits an update with many Yjs clients into single-client updates before yrs applies it.
 //!
-//! yrs reads each client's blocks in encoded order, and defers blocks with missing dependencies. It recurses once for
-//! each client that has no blocks left, so 10,000 clients that depend on each other overflow a 0.5 MiB stack. To avoid
-//! this, our parser sorts the blocks into causal order, and the update is cut between blocks to follow that order. yrs
-//! then never has to defer a block.
+//! yrs reads each client's blocks in encoded order, and sets aside blocks whose dependencies it has not read yet. While
+//! resolving these blocks, yrs recurses once for each client that has no blocks left. An update with 10,000 clients
+//! that depend on each other overflows a 0.5 MiB stack. To avoid the recursion, this crate's parser sorts the blocks
+//! into causal order, and this module cuts the update into smaller updates in that order. Every block then reaches yrs
+//! after its dependencies.
 
 use conclave_types::{AddedClocks, YjsClient};
 use yrs::Update;

@@ -37,15 +37,15 @@ pub struct Bounds {
     elements: usize,
 }
 
-/// Maximum number of blocks and deleted ranges in a client message that must be split into several updates. Splitting
-/// needs ten times as much memory for each of them as its encoded size. Real offline edits have far fewer: a recorded
-/// trace of 260,000 edits has 12,000.
+/// Maximum number of blocks and deleted ranges in a large update that must be split into several updates. While
+/// splitting, each block or range takes ten times its encoded size in memory. Real offline edits stay far below the
+/// limit: a recorded trace of 260,000 edits has 12,000 blocks and ranges.
 const MAX_MESSAGE_ELEMENTS: usize = 1 << 20;
 
 impl Bounds {
     /// Limits for a single update from a client.
     pub const UPDATE: Self = Self { bytes: MAX_UPDATE_BYTES, clients: MAX_UPDATE_CLIENTS, elements: usize::MAX };
-    /// Limits for a client message that will be split into updates.
+    /// Limits for an update as an editor sends it, before it is split into smaller updates.
     pub const MESSAGE: Self =
         Self { bytes: MAX_DOCUMENT_BYTES as usize, clients: usize::MAX, elements: MAX_MESSAGE_ELEMENTS };
     /// No limits. Used for a document's stored snapshot and updates, which must always be readable. The document's
@@ -83,7 +83,7 @@ pub enum Place {
     Root { name: (usize, usize), keyed: bool },
     /// The parent is the nested type `parent`. `keyed` is true for a map entry.
     Inside { parent: Id, keyed: bool },
-    /// The block is next to these neighbours and has the same parent.
+    /// The block lies between the elements `left` and `right`, and has the same parent as they do.
     Beside { left: Option<Id>, right: Option<Id> },
 }
 

@@ -66,8 +66,8 @@ pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
 
 fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let text = TextRef::from(branch);
-    // Read the type as a text to find out what it contains. For an array without characters, `diff` returns only nested
-    // types and embeds.
+    // Find out what the shared type contains by reading it as a text with `diff`. For an array without characters,
+    // `diff` returns only nested types and embeds.
     let pieces = text.diff(txn, YChange::identity);
     if pieces.iter().any(|piece| is_text(&piece.insert)) {
         Value::String(text.get_string(txn))
@@ -80,7 +80,7 @@ fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// True if a piece of a sequence is a string or an embed.
+/// True if a chunk returned by yrs's `diff` is a string or an embed.
 pub fn is_text(piece: &Out) -> bool {
     matches!(piece, Out::Any(_))
 }
@@ -103,8 +103,8 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// Renders a nested array. An array that contains text is rendered as a string instead; no editor writes such an array.
-/// It cannot be iterated as an array, because yrs loops forever if the text has a surrogate pair.
+/// Renders a nested array as JSON. An array that contains text is rendered as a string, although no real editor writes
+/// text into an array. Iterating over such an array is unsafe: yrs loops forever if the text has a surrogate pair.
 fn nested_array_to_json(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }

@@ -113,7 +113,7 @@ fn shard(number: u32) -> Result<ShardId, TableError> {
     u16::try_from(number).map(ShardId).map_err(|_| TableError::new("shard", format!("{number} does not exist")))
 }
 
-/// Parses a feature level. An unsupported level is rejected, like an unknown command.
+/// Parses a feature level. Rejects a level that this software version does not support.
 fn level(level: u32) -> Result<FeatureLevel, TableError> {
     let known = FeatureLevel::LATEST;
     let level = Some(FeatureLevel(level)).filter(|level| (FeatureLevel::FIRST..=known).contains(level));

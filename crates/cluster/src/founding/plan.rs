@@ -1,4 +1,5 @@
-//! Computes the initial shard placement with the planner. The table only stores the result.
+//! Chooses the hosts for each shard of a new cluster, using `conclave_placement`. The cluster table only stores the
+//! result.
 
 use conclave_placement::{NodeState, PlanInput, PlanNode, plan};
 

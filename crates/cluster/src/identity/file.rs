@@ -18,11 +18,11 @@ pub(super) struct FolderRecord {
     pub cluster: Option<ClusterUuid>,
     pub token_proof: [u8; 32],
     pub origin: Origin,
-    /// Number of the store in use.
+    /// Number of the store (RocksDB database) in use. A store that replaces a damaged store gets a higher number.
     pub store: u32,
-    /// True once the store with this number has been created.
+    /// True once the store numbered `store` has been created on disk.
     pub store_begun: bool,
-    /// One-line reason why the store with this number must not be used again.
+    /// Set if the current store must not be used again. Holds the reason as one line of text.
     pub condemned: Option<String>,
 }
 
@@ -82,8 +82,8 @@ impl FolderRecord {
             Some(number) => number.parse().ok().filter(|number| *number > FIRST_STORE).ok_or("store")?,
             None => FIRST_STORE,
         };
-        // Identity files of older versions lack `is_store_created`. If such a file records a cluster id, its first store had
-        // been created.
+        // Identity files written by older versions have no `store_begun` line. For those files, a recorded cluster id
+        // shows that the first store was already created.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
         Ok(FolderRecord {
             node: fact(facts, "node").ok_or("node")?,

@@ -1,16 +1,17 @@
 //! Tracks which store in the data folder is in use, and replaces a store that was condemned (marked unusable).
 //!
 //! ```text
-//!  store N, begun ──condemn──► store N, condemned ──succeed──► store M, not begun ──begin──► store M, begun
+//!  store N, created ──condemn──► store N, condemned ──succeed──► store M, not created ──create──► store M, created
 //! ```
-//! Each arrow is one durable change of the identity file. A step that a crash interrupts is repeated. A store is marked
-//! as begun after it is created and before its first write. From then on a missing store means data loss, not a first
-//! start. Store numbers never decrease, so a number identifies the store that a replica was assigned to. Every writer
-//! of the identity file locks the whole record, so a concurrent update cannot erase the "condemned" flag.
+//! Each arrow is one durable change of the identity file. If a crash interrupts a step, the host repeats the step. The
+//! host marks a store as created before it first writes to the store. If a store with this mark is missing, the host
+//! knows that it has lost data and is not starting for the first time. Store numbers never decrease, so a number
+//! identifies the store that a replica was assigned to. Every writer of the identity file locks the whole record, so a
+//! concurrent update cannot erase the "condemned" flag.
 //!
-//! The new store's number M is the current Unix time in seconds, or N+1 if that is greater. N+1 alone could be a number
-//! that the cluster already knows, if the identity file was restored from an old copy. The cluster would then mistake
-//! an empty store for one that holds acknowledged writes.
+//! The new store's number M is the current Unix time in seconds, or N+1 if that is greater. Always using N+1 would be
+//! unsafe: if the identity file was restored from an old copy, an earlier store may already have had the number N+1.
+//! The cluster would then mistake the new, empty store for that earlier store, which held acknowledged writes.
 
 use std::fs;
 use std::io;
@@ -48,7 +49,7 @@ impl StoreInvalidator {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
     pub reason: String,
-    /// Path of the unusable store. It stays on disk until the next store is replaced.
+    /// Path of the unusable store. The store stays on disk for inspection until its replacement is itself replaced.
     pub condemned: PathBuf,
     /// Path of the new store.
     pub store: PathBuf,
@@ -65,7 +66,7 @@ impl DataFolder {
         store_path(self.path(), self.store())
     }
 
-    /// True if the store in use was created earlier, and so must still exist.
+    /// True if the current store was already created. A created store that is missing from disk means data loss.
     pub fn is_store_created(&self) -> bool {
         self.identity.record.lock().store_begun
     }
@@ -98,9 +99,11 @@ impl DataFolder {
         }
     }
 
-    /// Switches to a higher store number if the current store is marked unusable. `seconds` is the Unix time.
+    /// Switches to a new store with a higher number if the current store is marked unusable. `seconds` is the current
+    /// Unix time.
     ///
-    /// Keeps that store for inspection and removes older ones, so the disk needs space for only one extra copy.
+    /// Keeps the unusable store on disk for inspection and removes all older stores. The disk thus needs space for at
+    /// most two stores.
     pub fn succeed(&self, seconds: u32) -> Result<Option<Successor>, FolderError> {
         let Some(reason) = self.condemned() else { return Ok(None) };
         self.check_peers_can_rebuild_store(&reason)?;
@@ -185,7 +188,7 @@ mod tests {
             assert_eq!(folder.succeed(0).expect("no verdict"), None);
             let condemned = folder.store_path();
             folder.verdict().condemn("block 7\nis not what was written").expect("condemned");
-            // Reopen the folder to simulate a restart between the steps.
+            // Reopen the data folder, as if the host had restarted at this point.
             let again = open(root.path());
             let successor = again.succeed(0).expect("a successor").expect("condemned before");
             assert_eq!(successor.reason, "block 7 is not what was written");

@@ -155,7 +155,8 @@ impl TokenKey {
     }
 }
 
-/// Decodes a store number. Data written before stores were numbered has 0, which means the first store.
+/// Decodes a store number. Data from older versions has no store number and decodes as 0, which is treated as the first
+/// store.
 pub(crate) fn store(number: u32) -> u32 {
     number.max(FIRST_STORE)
 }

@@ -47,8 +47,8 @@ pub struct TestHostSetup {
     pub join: Vec<String>,
     folder: Arc<tempfile::TempDir>,
     engine: Arc<MemoryEngine>,
-    /// Bound in advance, because hosts need each other's addresses before any of them starts. The first start consumes
-    /// it.
+    /// The host's listener. It is bound in advance, because hosts need each other's addresses before any of them
+    /// starts. The host takes the listener out of this field when it first starts.
     listener: Mutex<Option<std::net::TcpListener>>,
 }
 
@@ -84,7 +84,7 @@ impl TestHostSetup {
         }
     }
 
-    /// The same host with nothing on its disk.
+    /// Returns the same host's setup with an empty data folder.
     pub fn emptied(&self) -> TestHostSetup {
         TestHostSetup {
             address: self.address.clone(),
@@ -94,7 +94,7 @@ impl TestHostSetup {
         }
     }
 
-    /// The same host at another address.
+    /// Returns the same host's setup with a different network address.
     pub fn moved(&self) -> TestHostSetup {
         TestHostSetup {
             join: self.join.clone(),
@@ -166,7 +166,8 @@ impl Host {
         }
         self.transport.shutdown().await;
         self.served.await.unwrap().unwrap();
-        // The log queue closes once all group handles are dropped.
+        // The tasks in `steps` end only when the Raft log's write queue closes. Dropping all group handles closes that
+        // queue.
         drop((self.raft, self.cluster));
         for step in self.steps {
             step.await.unwrap();

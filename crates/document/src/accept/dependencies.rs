@@ -1,11 +1,12 @@
-//! Reduces an update to the storable blocks whose dependencies are all present.
+//! Reduces an update to the blocks that are valid and whose dependencies are all present.
 //!
-//! An editor that missed an update keeps later updates as pending, and Yjs includes them in each of its replies. The
-//! missing clocks appear as a Skip block, or are simply omitted if they would come first. Blocks after such a gap, and
-//! other clients' blocks that depend on them, cannot be applied until the gap is filled.
+//! An editor that missed an update keeps later updates as pending. Yjs includes the pending updates whenever it replies
+//! to a state vector. In the reply, a Skip block stands for the missing clocks. If the missing clocks would come first,
+//! Yjs writes no Skip block. The blocks after a clock gap cannot be applied until the missing update arrives. Other
+//! clients' blocks that depend on those blocks must wait as well.
 //!
-//! Elements that cannot be stored are replaced by deleted elements with the same clocks, so that later blocks still
-//! apply.
+//! An element that the server refuses to store is replaced by a deleted element with the same clocks. The replacement
+//! leaves no clock gap, so later blocks can still be applied.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,15 +25,15 @@ use crate::structure::{Block, Bounds, Id, Visitor, walk};
 pub struct Applicable<'a> {
     pub update: Bytes,
     pub flawed: Vec<Unstorable<'a>>,
-    /// The next missing clocks, one per client, that are needed to apply more of the update.
+    /// For each Yjs client, the clock that the document must reach before more of the update can be applied.
     pub missing: Vec<RequiredClock>,
 }
 
-/// Elements that may not be stored.
+/// Elements that the server refuses to store, for example because their content kind is unsupported.
 #[derive(Debug)]
 pub struct Unstorable<'a> {
     pub clocks: AddedClocks,
-    /// The beginning of the elements' encoded content.
+    /// The first bytes of the elements' encoded content, used to guess the kind of content for the report.
     pub content: &'a [u8],
     pub reason: UpdateError,
 }
@@ -46,8 +47,8 @@ pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Appli
     let mut reach = Reach::new(runs, known)?;
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
-    // A Skip block before a client's first block or after its last block leaves the client's clock range contiguous.
-    // `accepts_every_block` therefore misses it, and `has_holes` must be checked too.
+    // `accepts_every_block` detects only gaps between two blocks of a client. A Skip block may also come before the
+    // client's first block or after its last block. `has_holes` detects those Skip blocks.
     if !is_flawed && !has_holes && deletes_all && reach.accepts_every_block() {
         return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
@@ -117,7 +118,7 @@ impl Visitor for Outline {
     }
 }
 
-/// The clock that each client reaches once the update is applied.
+/// Computes, for each Yjs client, the clock that the document reaches by applying the update.
 struct Reach<'a> {
     known: Option<&'a Clocks>,
     clients: BTreeMap<YjsClient, Reached>,
@@ -128,7 +129,7 @@ struct Reach<'a> {
 struct Reached {
     /// All clock ranges of this client in the update.
     runs: Vec<AddedClocks>,
-    /// The accepted clocks are `from..to`, which may be empty.
+    /// Start of `from..to`, the range of this client's clocks that can be applied now. The range may be empty.
     from: u64,
     to: u64,
 }
@@ -146,8 +147,9 @@ impl<'a> Reach<'a> {
         for (client, reached) in &mut clients {
             let known = known.map(|known| known.get(client).copied().unwrap_or_default());
             let next = match known {
-                // A clock range can be applied only if it starts at or before the document's clock for this client. Of
-                // those ranges, only the last can contain new clocks.
+                // A clock range that starts after the document's clock for this client would leave a gap, and cannot be
+                // applied. Take the last range that starts at or before the document's clock. The document already has
+                // all earlier ranges.
                 Some(known) => reached.runs.iter().rfind(|run| run.from <= known),
                 None => reached.runs.first(),
             };
@@ -161,7 +163,7 @@ impl<'a> Reach<'a> {
         self.known.and_then(|known| known.get(&client)).copied().unwrap_or_default()
     }
 
-    /// Returns the clock up to which the client's elements are available.
+    /// Returns the clock up to which the document will have the client's elements after applying the accepted blocks.
     fn end(&self, client: YjsClient) -> u64 {
         match (self.clients.get(&client), self.known) {
             (Some(reached), None) if reached.runs.last().is_some_and(|last| reached.to < last.to) => reached.to,
@@ -212,14 +214,15 @@ impl<'a> Reach<'a> {
             .is_some_and(|reached| (reached.from..reached.to).contains(&block.clock) && block.clock + block.len > known)
     }
 
-    /// Returns the first missing clock of each client. `others` lists further missing elements. For blocks after a gap,
-    /// only the gap is reported as missing.
+    /// Returns, for each Yjs client, the clock that the document must reach before more of the update can be applied.
+    /// `others` lists further elements that the update needs but the document lacks. Blocks that wait behind a clock
+    /// gap are not reported as missing; only the gap is.
     fn missing(&self, others: impl Iterator<Item = Id>) -> Vec<RequiredClock> {
         let holes = self.clients.iter().filter_map(|(client, reached)| {
             let end = reached.to.max(self.known(*client));
             let behind = reached.runs.iter().find(|run| run.from > end)?;
-            // If a clock range was accepted only in part, its rest is waiting for another client's clocks. In that
-            // case, do not report the gap after the range as missing.
+            // A range of clocks is accepted only in part if one of its blocks waits for another client's clocks. Report
+            // this client's own clock gap as missing only if none of its ranges was cut short in this way.
             let is_whole = reached.runs.iter().all(|run| run.to <= end || run.from > end);
             is_whole.then_some(RequiredClock { client: *client, clock: behind.from })
         });
@@ -277,9 +280,9 @@ impl Visitor for Copying<'_, '_> {
         Ok(())
     }
 
-    /// Replaces the unstorable values of the block with deleted elements. Yjs merges a client's consecutive values into
-    /// one block, so the block may also contain valid values. These are kept, including those that the room already
-    /// has.
+    /// Replaces the values in the block that the server refuses to store with deleted elements. Yjs merges a client's
+    /// consecutive values into one block, so the block may also contain valid values. The valid values are kept, even
+    /// if the room already has them.
     fn flawed(&mut self, block: &Block, reason: UpdateError) -> Result<(), UpdateError> {
         if !self.reach.takes(block) {
             return Ok(());

@@ -10,14 +10,15 @@ use crate::places::MAX_NESTED_TYPES;
 use crate::split::part::TooLarge;
 use crate::structure::{Block, Bounds, Id, Place, Visitor, walk};
 
-/// Elements of one client that may not be stored. Displayed as a sentence: "a picture of 9.1 MB in `content`; at most 3 MB".
+/// Elements of one Yjs client that the server refuses to store. `Display` prints, for example, "a picture of 9.1 MB in
+/// `content`; at most 3 MB".
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
     pub clocks: AddedClocks,
     /// The kind of content: "a picture", "a file" or "a value".
     pub what: &'static str,
-    /// Name of the root type that contained the elements, truncated if long. `None` if the update does not reveal it,
-    /// as when the elements were inserted next to existing content.
+    /// Name of the root type that contained the elements, truncated if long. `None` if the update does not name the
+    /// root type. For example, an element inserted next to existing content names only its neighbours.
     pub root: Option<String>,
     /// The reason for leaving the elements out. [`UpdateError::TooLarge`] includes their size and the limit.
     pub reason: UpdateError,
@@ -62,7 +63,8 @@ impl fmt::Display for Size {
     }
 }
 
-/// Maximum reported length of a root type's name. A name can be as long as an update, and is repeated for each part.
+/// Maximum length of a root type's name in a report. Without this limit, a name as long as a whole update would be
+/// repeated for each omitted element.
 const MAX_ROOT_BYTES: usize = 64;
 
 fn shortened(name: &str) -> String {
@@ -84,8 +86,8 @@ struct Known {
     place: Place,
 }
 
-/// Maximum number of elements visited per update to find root names. The names are only informative, and are omitted
-/// beyond this limit.
+/// Maximum number of elements that `RootFinder` visits per update. Once the limit is reached, reports omit the root
+/// type's name, which is only informative.
 const MAX_STEPS: usize = 1 << 20;
 
 impl<'a> RootFinder<'a> {
@@ -111,7 +113,7 @@ impl<'a> RootFinder<'a> {
         LeftOut { clocks, what: what(content), root, reason }
     }
 
-    /// The name of the root type that an element is in, directly or not.
+    /// Returns the name of the root type that contains the element, at any nesting depth.
     fn root(&mut self, mut id: Id) -> Option<String> {
         let update = self.update;
         let places = self.places.get_or_insert_with(|| {

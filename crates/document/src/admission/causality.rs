@@ -8,8 +8,8 @@ use conclave_types::AddedClocks;
 use super::UpdateError;
 use crate::structure::Id;
 
-/// A dependency: the block at clock `at` needs the element `on` of another client. The block belongs to `section`, the
-/// part of the update that holds one client's blocks.
+/// A dependency between Yjs clients: the block at clock `at` needs another client's element `on`. `section` is the
+/// index of the update's section (one client's blocks) that contains the dependent block.
 #[derive(Debug, Clone, Copy)]
 pub struct Link {
     pub section: usize,
@@ -39,9 +39,10 @@ struct Order<'a> {
     links: &'a [Link],
     /// Section indexes, sorted by client.
     by_client: Vec<usize>,
-    /// For each section, the index of its first unresolved link and the end index of its links.
+    /// For each client's section of the update, the index range in `links` of the dependencies that are not resolved
+    /// yet.
     next: Vec<(usize, usize)>,
-    /// The clock up to which each section is applied.
+    /// For each client's section of the update, the clock up to which its blocks have been added to `steps`.
     applied: Vec<u64>,
     waiting: Vec<bool>,
     steps: Vec<Step>,
@@ -63,8 +64,8 @@ impl<'a> Order<'a> {
         Self { sections, links, by_client, next, applied, waiting, steps: Vec::with_capacity(sections.len()) }
     }
 
-    /// Appends all blocks of one client (a section) to the order, after the other clients' blocks that they depend on.
-    /// Searches depth-first, with an explicit stack.
+    /// Appends all blocks of one client (a section of the update) to the causal order. First appends the other clients'
+    /// blocks that these blocks depend on. Searches depth-first, with an explicit stack.
     fn finish(&mut self, section: usize) -> Result<(), UpdateError> {
         let mut stack = vec![(section, self.sections[section].to)];
         self.waiting[section] = true;
@@ -86,8 +87,9 @@ impl<'a> Order<'a> {
         Ok(())
     }
 
-    /// Appends one client's blocks (a section) to the order, at least up to the block that contains clock `until`. If a
-    /// dependency is not in the order yet, stops and returns the section and clock of that dependency.
+    /// Appends one client's blocks (a section of the update) to the causal order, at least up to the block that
+    /// contains clock `until`. Stops early at a block whose dependency has not been appended yet, and returns that
+    /// dependency's section and clock.
     fn advance(&mut self, section: usize, until: u64) -> Option<(usize, u64)> {
         let (mut at, end) = self.next[section];
         let mut missing = None;

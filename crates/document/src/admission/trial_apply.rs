@@ -1,9 +1,9 @@
-//! Applies a small update to a synthetic document as a trial before the update is stored.
+//! Tests a small update before it is stored, by applying it to a stub document.
 //!
-//! The real document is not loaded here. Instead, the trial builds a stub document that contains exactly the elements
-//! that the update depends on. Elements used as parents become shared types, and all others become deleted elements.
-//! This catches updates that yrs cannot apply or encode for any document. Errors that depend on the document's content
-//! only show when the document is read.
+//! The test does not load the real document. The stub document contains exactly the elements that the update depends
+//! on. An element that the update uses as a parent is a shared type in the stub. Every other element of the stub is a
+//! deleted element. The test catches updates that yrs cannot apply or encode, whatever the document contains. Errors
+//! that depend on the real document's content appear only when that document is read.
 
 use std::borrow::Cow;
 
@@ -17,8 +17,8 @@ use crate::load::{DocumentError, Loaded};
 use crate::places::Places;
 use crate::structure::Bounds;
 
-/// Maximum size of an update that gets a trial run. Human edits are smaller. Larger updates are whole documents or
-/// pasted text, for which the trial would be too slow.
+/// Maximum size of an update that is applied to a stub document as a test. Edits typed by hand are smaller than this
+/// limit. Larger updates are whole documents or pasted text, and applying them as a test would be too slow.
 const MAX_TRIAL_BYTES: usize = 4 << 10;
 
 pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
@@ -44,8 +44,8 @@ pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<
     if complete { Ok(()) } else { Err(UpdateError::Inapplicable("clocks are lost".to_owned())) }
 }
 
-/// Returns the update with any impossible element positions corrected, or `None` if it needs no correction. The
-/// positions are checked against the stub document `stage`.
+/// Corrects elements of `update` whose neighbours or parent are impossible in the stub document `stage`. Returns the
+/// corrected update, or `None` if no element needs correction.
 fn placed(stage: &[u8], update: &[u8], survey: &Survey) -> Result<Option<Update>, UpdateError> {
     let mut places = Places::for_stored_document();
     places.add(stage, &super::survey(stage, Bounds::DOCUMENT)?)?;
@@ -66,10 +66,11 @@ fn expected(mut known: Clocks, survey: &Survey) -> Clocks {
     known
 }
 
-/// Builds the stub document for a trial: an update that contains every element that the checked update depends on. Also
-/// returns the stub's state vector.
+/// Builds a stub document to which the checked update can be applied as a test. The stub contains every element that
+/// the checked update depends on. Returns the stub, encoded as an update, and the stub's state vector.
 ///
-/// The stub's elements are consecutive in one root type, in the order in which yrs applies them: highest client first.
+/// All of the stub's elements follow each other in one root type. The highest client id comes first, which is the order
+/// in which yrs applies them.
 fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     let clocks = &survey.clocks;
     let mut known = Clocks::new();
@@ -94,7 +95,8 @@ fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     (bytes, known)
 }
 
-/// Writes one client's elements: nested arrays at the clocks `types`, and deleted elements between them.
+/// Encodes one client's elements for the stub document. The elements at the clocks in `types` are nested arrays, and
+/// all others are deleted elements.
 fn section(
     bytes: &mut Vec<u8>,
     client: YjsClient,
@@ -114,7 +116,7 @@ fn section(
                 number(blocks, client.0);
                 number(blocks, clock);
             }
-            // The first element's parent is the root type with the empty name.
+            // The stub's first element has no left neighbour, so it names a parent: the root type called "".
             None => blocks.extend([content, 1, 0]),
         }
         match content {

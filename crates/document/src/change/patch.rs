@@ -67,7 +67,7 @@ impl Patch {
         Ok(Patch(steps))
     }
 
-    /// Returns the estimated cost of the patch, as a number of operations.
+    /// Estimates the cost of applying the patch. The unit is the cost of one simple operation.
     pub(super) fn weight(&self) -> usize {
         let elements = |step: &Step| match step {
             Step::Add { value, .. } | Step::Replace { value, .. } => elements(value),
@@ -92,10 +92,10 @@ struct Patcher<'a, 'b> {
     /// Updates that the document was loaded from.
     stored: &'a [&'a [u8]],
     budget: Budget,
-    /// The kind (`{}`, `[]` or `""`) of each root type that the patch has used. Yjs does not record the kind of an
-    /// empty root type.
+    /// The kind (`{}`, `[]` or `""`) of each root type that the patch has used. The kind is remembered here because Yjs
+    /// cannot tell it once the root type is empty.
     kinds: HashMap<String, Value>,
-    /// Index of the current operation.
+    /// Index of the patch operation that is being applied.
     number: usize,
 }
 

@@ -12,7 +12,7 @@ use crate::view::number;
 /// The kind of a value in a document. `Plain` covers values that a patch can only replace as a whole.
 #[derive(Debug, Clone)]
 pub enum Shape {
-    /// An empty root type, which can become any kind.
+    /// An empty root type, which a patch can turn into a map, an array or a text.
     Nothing,
     Map(MapRef),
     Array(ArrayRef),
@@ -31,7 +31,8 @@ impl Shape {
     }
 }
 
-/// Infers a root type's kind from its content, as [`crate::view`] does. Updates do not record the kind.
+/// Infers from a root type's content whether it is a map, an array or a text, as [`crate::view`] does. Yjs updates do
+/// not record the kind of a root type.
 pub fn shape_of_root(txn: &impl ReadTxn, root: &str) -> Shape {
     let Some(branch) = branch(txn, root) else { return Shape::Nothing };
     let map = MapRef::from(branch);
@@ -73,14 +74,15 @@ pub fn kept(value: &Value) -> In {
 pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
     match out {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
-        // An array that contains text cannot be iterated; it is copied as a string below.
+        // Only arrays without text can be iterated. The last match arm copies an array that contains text as a string.
         Out::YArray(array) if view::is_list(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }
         Out::Any(_) | Out::YText(_) | Out::YXmlElement(_) | Out::YXmlFragment(_) | Out::YXmlText(_) => {
             out.as_prelim(txn)
         }
-        // A subdocument can have only one parent, so copy its JSON form.
+        // A subdocument cannot be inserted a second time, because it can have only one parent. Copy its JSON form
+        // instead.
         Out::YArray(_) | Out::YDoc(_) | Out::UndefinedRef(_) => kept(&view::value(out.clone(), txn)),
     }
 }

@@ -35,7 +35,8 @@ pub fn edit(txn: &mut TransactionMut<'_>, root: &str, edits: &[TextEdit]) -> Res
         }
         let splits_character = |at: u32| match &units {
             Some(units) => units.splits_character(at),
-            // Character boundaries are unknown, so only the start and the end of the text are safe.
+            // The character boundaries of this text are unknown. Assume that every position except the start and the
+            // end splits a character.
             None => at > 0 && at < length,
         };
         if splits_character(at) {
@@ -94,7 +95,8 @@ impl Content {
         content
     }
 
-    /// Converts a byte offset to a UTF-16 position, before any embeds at that offset.
+    /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position before
+    /// them.
     fn position_before_embeds(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
     }

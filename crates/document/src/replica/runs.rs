@@ -1,13 +1,14 @@
 //! Maps text positions to element clocks, as long as only one replica has edited the text.
 //!
-//! yrs finds a position by walking the text from its start, which makes replaying a long history quadratic (13,000
-//! edits per second in a text of 100,000 characters). A sole writer knows the clocks of all elements and can find an
-//! edit's neighbours itself. This module encodes the update, and yrs only applies it.
+//! yrs finds a position by walking the text from its start. Replaying a long edit history through yrs therefore takes
+//! quadratic time (13,000 edits per second in a text of 100,000 characters). A replica that is the only writer knows
+//! the clocks of all elements, and can find an edit's neighbours without yrs. This module encodes each edit as an
+//! update, and yrs only applies the update.
 
 use crate::state_vector::write_number;
 
-/// Maximum number of runs (ranges of elements with consecutive clocks) in one chunk of the index. A larger chunk is
-/// split in half. Chunks and their runs are searched linearly.
+/// Maximum number of `Run`s (ranges of elements with consecutive clocks) in one `Chunk`. A chunk that exceeds this
+/// limit is split in half. A lookup scans the chunks linearly, and then the ranges in one chunk.
 const MAX_CHUNK_RUNS: usize = 256;
 
 /// Adjacent elements with consecutive clocks.
@@ -92,7 +93,8 @@ impl Runs {
         self.halve(chunk);
     }
 
-    /// Splits the runs after the first `at` units (`at` is at least 1). Returns the chunk and run index after the
+    /// Splits the range of elements that contains text position `at`, so that a range ends at `at`. `at` counts UTF-16
+    /// code units and is at least 1. Returns the chunk index and the index within that chunk of the range after the
     /// split.
     fn split_after(&mut self, at: u32) -> (usize, usize) {
         let mut left = at;
@@ -142,7 +144,7 @@ impl Runs {
     }
 }
 
-/// Writes an update of one client whose elements are all in one root text.
+/// Encodes an update in which one Yjs client edits a single root-level text.
 pub struct Writer<'a> {
     client: u64,
     root: &'a str,

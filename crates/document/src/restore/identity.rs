@@ -1,7 +1,8 @@
-//! Matches the characters of two states by their Yjs ids.
+//! Matches the characters of a document's present and earlier state by their Yjs ids.
 //!
-//! Undo works by id. If a restore deleted and reinserted an unchanged word because its neighbour changed, the author
-//! could no longer undo that word.
+//! An editor's undo stack refers to characters by Yjs id. A diff by content might delete and reinsert an unchanged word
+//! because the word next to it changed. The reinserted word would have new ids, so its author could no longer undo
+//! typing it.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,7 @@ use yrs::{Any, Out, ReadTxn, Snapshot, Text, TextRef, TransactionMut};
 /// only.
 const MAX_STEPS: usize = 1 << 22;
 
-/// Snapshots of the two states, taken before the restore began.
+/// Yjs snapshots of the document's present and earlier state, taken before the restore began.
 pub struct Identities {
     present: Snapshot,
     past: Snapshot,
@@ -44,7 +45,8 @@ fn cost(state: &Snapshot) -> usize {
 
 /// Returns the Yjs id of each character, and `None` for each embed.
 fn characters(text: &TextRef, txn: &mut TransactionMut<'_>, state: &Snapshot) -> Vec<Option<ID>> {
-    // yrs reports ids only for content added since a snapshot, so compare against the empty snapshot.
+    // yrs reports character ids only for content added between two snapshots. Diff against the empty snapshot, so that
+    // all content counts as added.
     let pieces = text.diff_range(txn, Some(state), Some(&Snapshot::default()), |change| change.id);
     let mut found = Vec::new();
     for piece in pieces {
@@ -61,7 +63,8 @@ fn characters(text: &TextRef, txn: &mut TransactionMut<'_>, state: &Snapshot) ->
     found
 }
 
-/// Returns the index pairs of the ids in both lists. Yjs elements never move, so the pairs ascend in both.
+/// Returns `(index in old, index in new)` for each id that occurs in both lists. Yjs never reorders elements, so both
+/// indexes ascend.
 fn matching_id_index_pairs(old: &[Option<ID>], new: &[Option<ID>]) -> Vec<(usize, usize)> {
     let places: HashMap<ID, usize> = new.iter().enumerate().filter_map(|(at, id)| Some(((*id)?, at))).collect();
     let shared = old.iter().enumerate().filter_map(|(at, id)| Some((at, *places.get(id.as_ref()?)?)));

@@ -9,13 +9,14 @@ use yrs::{Any, In, Out, ReadTxn, Text, TextRef};
 use super::{Names, Restorer};
 use crate::hunks::text_hunks;
 
-/// First number used for embeds, above all Unicode code points.
+/// Lowest number that identifies an embed in a diff. Characters are identified by their code points, which are all
+/// lower.
 const FIRST_EMBEDDED: u32 = 0x11_0000;
 
 /// A text as a sequence of elements, each one character or one embed.
 struct Elements {
     pieces: Vec<Diff<YChange>>,
-    /// One number per element. A character's number is its code point.
+    /// A number that identifies each character or embed for diffing. A character's number is its code point.
     names: Vec<u32>,
     /// For each entry of `pieces`, the index in `names` at which its elements end.
     ends: Vec<usize>,
@@ -34,7 +35,7 @@ impl Elements {
         Elements { pieces, names, ends }
     }
 
-    /// Returns the piece that contains element `at`, and the piece's end index.
+    /// Returns the entry of `pieces` that contains element `at`, and the element index at which that entry ends.
     fn piece(&self, at: usize) -> (&Diff<YChange>, usize) {
         let index = self.ends.partition_point(|end| *end <= at);
         (&self.pieces[index], self.ends[index])

@@ -27,7 +27,7 @@ pub struct Sizes {
 #[derive(Debug)]
 pub struct TooLarge<'a> {
     pub clocks: AddedClocks,
-    /// The beginning of the omitted content.
+    /// The first bytes of the oversized content, used to guess the kind of content for the report.
     pub content: &'a [u8],
     /// Size that a part would need to hold the content.
     pub bytes: usize,
@@ -68,8 +68,8 @@ impl<'a> Parts<'a> {
         Ok(())
     }
 
-    /// Splits a block across parts and leaves the last part open. An element too large for any part is replaced by a
-    /// deleted element, so that dependent blocks can still be applied.
+    /// Splits a block across several parts. Later blocks can still be added to the last of these parts. An element too
+    /// large for any part is replaced by a deleted element, so that dependent blocks can still be applied.
     fn cut(&mut self, block: &Block) -> Result<(), UpdateError> {
         let mut rest = Rest::new(self.update, block)?;
         while !rest.is_empty() {
@@ -124,9 +124,11 @@ impl<'a> Parts<'a> {
 struct Part {
     sections: BTreeMap<YjsClient, Section>,
     deleted: Vec<Deleted>,
-    /// Clients that the part's dependencies and deletions refer to. They count towards the client limit.
+    /// Yjs clients that this part's dependencies and deletions refer to. These clients count towards the maximum number
+    /// of clients in one update.
     named: HashSet<YjsClient>,
-    /// Encoded size of the sections and deleted ranges, excluding the two leading counts.
+    /// Encoded size of the part's blocks and deleted ranges. Excludes the two client counts that precede the blocks and
+    /// the delete set.
     bytes: usize,
 }
 
@@ -163,7 +165,7 @@ impl Part {
         self.bytes + grown + bytes + number_len(self.sections.len() as u64) + number_len(clients as u64)
     }
 
-    /// True if the part can refer to `clients` more clients without exceeding the limit for an update.
+    /// True if this part can refer to `clients` more Yjs clients without exceeding `MAX_UPDATE_CLIENTS`.
     fn can_refer_to_more_clients(&self, clients: usize) -> bool {
         self.sections.len() + self.named.len() + clients <= MAX_UPDATE_CLIENTS
     }
@@ -220,7 +222,7 @@ impl Part {
     }
 }
 
-/// Returns the number of bytes by which the varint for `count` grows when it is incremented.
+/// Returns how many more bytes `count + 1` needs as a varint than `count` does.
 fn growth(count: u64) -> usize {
     number_len(count + 1) - number_len(count)
 }

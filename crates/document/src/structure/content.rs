@@ -91,7 +91,7 @@ fn parse_nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, Upd
     const XML_ELEMENT: u8 = 3;
     const XML_HOOK: u8 = 5;
     match cursor.byte()? {
-        // Array, map, text, XML fragment, XML text.
+        // The type codes of array, map, text, XML fragment and XML text. No further bytes follow these codes.
         0 | 1 | 2 | 4 | 6 => Ok(None),
         XML_ELEMENT => cursor.text().map(|_| None),
         // XML hooks are unsupported: Yjs writes a hook name that yrs does not read.
@@ -114,8 +114,9 @@ const MAP: u8 = 118;
 const ARRAY: u8 = 117;
 const BUFFER: u8 = 116;
 
-/// Number of levels beyond the nesting limit that are still parsed. A value that is too deep cannot be stored, but
-/// finding its end allows the rest of the update to be kept. No real value is this deep.
+/// Number of levels beyond the nesting limit that the parser still reads. A value beyond the nesting limit cannot be
+/// stored. The parser still looks for the end of the value, so that the rest of the update can be kept. No real value
+/// is this deep.
 const MAX_READ_NESTING: usize = 1 << 14;
 
 /// An array or map that is being read.

@@ -1,8 +1,8 @@
 //! Splits a block between two elements, as Yjs does. The second block's left neighbour is the last element of the first
-//! block, and its right neighbour is unchanged. It inherits parent and key from these neighbours.
+//! block. The second block keeps the original right neighbour, and inherits its parent and map key from its neighbours.
 //!
-//! For a map entry, the second block replaces the first when applied. This is harmless: Yjs writes several elements
-//! under one key only for overwritten values, which are all deleted.
+//! If the split block is a map entry, applying the second block overwrites the first. No live value is lost: a block
+//! has several elements under one key only if they are overwritten values, which are all deleted.
 
 use conclave_types::AddedClocks;
 
@@ -33,7 +33,8 @@ pub enum Taken {
     NoRoom { bytes: usize },
 }
 
-/// The clocks of omitted elements, and the placeholder block that keeps these clocks.
+/// The clocks of elements that are omitted from an update, and the encoded block that takes their place. The
+/// placeholder block has the same clocks but no content.
 pub struct LeftOut {
     pub clocks: AddedClocks,
     pub placeholder: Vec<u8>,
@@ -86,7 +87,8 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Takes the elements before the first unstorable element. Returns `None` if there are none.
+    /// Takes the leading elements up to the first element that the server refuses to store. Returns `None` if no
+    /// element comes before that element.
     pub fn take_valid(&mut self) -> Result<Option<Vec<u8>>, UpdateError> {
         Ok(self.elements.take_valid()?.map(|run| self.piece(&run)))
     }
@@ -100,8 +102,9 @@ impl<'a> Rest<'a> {
         piece
     }
 
-    /// Replaces the first element with a deleted placeholder. If even the block header does not fit in `room` bytes,
-    /// replaces the rest of the block with a garbage-collected block.
+    /// Replaces the first remaining element with a deleted element that has the same clocks. If the block header does
+    /// not fit in `room` bytes, instead replaces all remaining elements with a garbage-collected block, which needs no
+    /// position header.
     pub fn replace_first_with_placeholder(&mut self, room: usize) -> Result<LeftOut, UpdateError> {
         let Id { client, clock: from } = self.begin();
         let mut placeholder = std::mem::take(&mut self.head);
@@ -119,7 +122,7 @@ impl<'a> Rest<'a> {
         Ok(LeftOut { clocks: AddedClocks { client, from, to: self.clock }, placeholder })
     }
 
-    /// Returns the remaining content, starting at the first element.
+    /// Returns the bytes of the elements that have not been taken from the block yet.
     pub fn first(&self) -> &'a [u8] {
         match &self.elements {
             Elements::Text(text) => text.as_bytes(),
@@ -127,7 +130,7 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Builds the header of the block that continues after the last piece.
+    /// Builds the block header for the remaining elements. Their left neighbour is the last element that was split off.
     fn continued(&self) -> Vec<u8> {
         let mut head = vec![(self.info & (CONTENT_BITS | HAS_KEY | HAS_RIGHT)) | HAS_LEFT];
         let left = Id { clock: self.clock - 1, ..self.begin() };
@@ -158,8 +161,8 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Takes the values that come before the first unstorable value. Returns `None` for content other than a list of
-    /// values, because such content is storable either as a whole or not at all.
+    /// Takes the leading values up to the first value that is nested too deeply to be stored. Returns `None` if the
+    /// content is not a list of values, because other content is accepted or rejected as a whole.
     fn take_valid(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
         let Self::Values { left, bytes } = self else { return Ok(None) };
         let mut cursor = Cursor::new(bytes);

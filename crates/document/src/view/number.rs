@@ -1,7 +1,7 @@
 //! Converts numbers between JSON and Yjs.
 //!
-//! Yjs stores whole numbers as integers up to 2^31 and as floats above that. Go, Java and Rust clients cannot parse a
-//! number with a fraction as an integer, so whole numbers are always printed without one.
+//! Yjs stores whole numbers as integers up to 2^31 and as floats above that. Go, Java and Rust clients cannot parse
+//! JSON such as `3000000000.0` as an integer. Whole numbers are therefore always printed without a decimal point.
 
 use serde_json::{Number, Value};
 use yrs::Any;
@@ -19,7 +19,8 @@ pub fn to_json(number: Kept) -> Value {
     number.map_or(Value::Null, Value::Number)
 }
 
-/// Converts a JSON number to Yjs. Whole numbers stay exact, because a patch with inexact integers is rejected earlier.
+/// Converts a JSON number to a Yjs number. No integer is rounded here, because patch parsing has already rejected
+/// integers that `f64` cannot represent.
 pub fn from_json(number: &Number) -> Any {
     match whole(number).map(i64::try_from) {
         Some(Ok(integer)) => Any::Number(Kept::Int(integer)),

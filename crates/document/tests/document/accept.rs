@@ -1,4 +1,5 @@
-//! Tests that `accept` keeps all storable parts of an update, and that the editor's document then matches the room's.
+//! Tests that `accept` omits only the content that is too large or invalid, and that the editor's document matches the
+//! room's afterwards.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -52,7 +53,8 @@ impl Editor {
         }
     }
 
-    /// Returns everything that this editor has and a room with the clocks `known` is missing.
+    /// Returns the editor's reply to the state vector `known`: an update with everything that the editor has beyond
+    /// `known`.
     fn answer(&self, known: &Clocks) -> Bytes {
         let vector = StateVector::decode_v1(&encode_state_vector(known)).expect("decodes");
         let own = Bytes::from(self.author.doc.transact().encode_diff_v1(&vector));
@@ -64,10 +66,11 @@ impl Editor {
     }
 }
 
-/// Asserts that the editor's document matches the room's after the repair update.
+/// Applies `accepted.repair` to the editor's document, and asserts that the document then matches the room's.
 fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
     // The simulated editor holds back a whole update if a dependency is missing, whereas Yjs applies as much as it can.
-    // To make up for that, apply the parts that the room accepted from those updates.
+    // The room may thus have accepted blocks that the editor has not applied. Apply the accepted parts to the editor,
+    // so that both have the same blocks.
     accepted.parts.iter().for_each(|part| author.apply(part));
     accepted.repair.iter().for_each(|repair| author.apply(repair));
     let room = Author::new(5, GcMode::KeepsSubdocuments);
@@ -120,7 +123,7 @@ fn paste(author: &Author, random: &mut Random, bytes: u32) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Covers editors with large values, lost updates and many clients.
+    /// The generated editors paste oversized values, miss some updates, and have content from many Yjs clients.
     #[test]
     fn editor_matches_the_room_after_applying_the_repair_update(
         seed in any::<u64>(), gc_mode in gc_mode(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
@@ -148,7 +151,8 @@ proptest! {
         prop_assert_eq!(accepted.repair.is_some(), !accepted.left_out.is_empty());
         prop_assert_eq!(accepted.missing.is_empty(), editor.pending.is_empty(), "{:?}", accepted.missing);
 
-        // Other clients deliver the lost updates, then the editor sends the rest.
+        // The editor and the room now receive the other clients' updates that they were missing. The editor then sends
+        // the blocks that `accept` held back.
         for update in &server.log[known..] {
             editor.hear(update);
             let clocks = validate(update).expect("valid");
@@ -225,8 +229,8 @@ fn only_the_unstorable_values_of_an_update_are_omitted() {
     assert!(accept(&section(&[block], &[0]), None, usize::MAX).is_err(), "{name}");
 }
 
-/// The report repeats the root type's name for each omitted part. Without truncation, one message could make it repeat
-/// a name of a million bytes a million times.
+/// `accept` reports the root type's name with each omitted element. Without truncation, one client message could make
+/// the server repeat a name of a million bytes a million times.
 #[test]
 fn long_root_type_name_is_truncated_in_the_report() {
     let mut block = vec![2, 1];
@@ -238,14 +242,15 @@ fn long_root_type_name_is_truncated_in_the_report() {
     assert_eq!(accepted.left_out.iter().map(ToString::to_string).collect::<Vec<_>>(), [said]);
 }
 
-/// Yjs merges values that a client appends consecutively into one block.
+/// Yjs puts values that a client appends one after another into a single block. Only the invalid value may be omitted,
+/// not the whole block.
 #[test]
 fn unstorable_value_is_omitted_and_the_rest_of_its_block_is_kept() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
-    // Test with and without the first value already in the room, which may have received it after sending its state
-    // vector.
+    // Run the test twice: the server's document lacks the first value, or already has it. The server may have received
+    // that value after sending its state vector to the editor.
     for known in [0, 1] {
         let clocks = Clocks::from([(YjsClient(1), known)]);
         let accepted = accept(&update, Some(&clocks), usize::MAX).expect("can be read");
@@ -266,8 +271,8 @@ fn leading_or_trailing_skip_block_does_not_reject_any_block() {
     assert_eq!(accepted.parts, [&[1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0][..]]);
 }
 
-/// Each letter of client 2 depends on a missing clock of client 1. Comparing every letter with every gap would take
-/// minutes.
+/// Each character typed by client 2 depends on a different clock gap of client 1. An algorithm that compared every
+/// character with every gap would take minutes.
 #[test]
 fn update_with_many_clock_gaps_is_not_processed_in_quadratic_time() {
     const HOLES: u64 = 200_000;

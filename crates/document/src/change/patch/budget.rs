@@ -1,7 +1,7 @@
 //! Limits the number of bytes that one patch may write.
 //!
-//! Without a limit, a few copies of copies would exhaust memory. A value's JSON size omits text formatting and embeds,
-//! so these are counted separately.
+//! Without a limit, a few `copy` operations that each copy the previous copies would exhaust memory. The JSON form of a
+//! value omits text formatting and embeds, so the budget counts their size separately.
 
 use yrs::types::text::YChange;
 use yrs::{Any, Array, GetString, Map, Out, ReadTxn, Text, TextRef, XmlFragment, XmlOut};
@@ -17,7 +17,8 @@ impl Budget {
         Some(())
     }
 
-    /// Subtracts the size of the formatting and embeds that a copy of `value` contains but its JSON omits.
+    /// Subtracts the size of the text formatting and embeds in `value` from the budget. Copying `value` also copies its
+    /// formatting and embeds, but the JSON form of `value` omits them.
     pub fn spend_formats_and_embeds(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
         match value {
             Out::YMap(map) => map.iter(txn).try_for_each(|(_, entry)| self.spend_formats_and_embeds(&entry, txn)),
@@ -39,7 +40,8 @@ impl Budget {
     fn spend_text(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
-            // A copy of the text stores the formatting attributes once per chunk, so count them for every chunk.
+            // A copy of the text repeats the formatting attributes for each uniformly formatted range, so count them
+            // for every range.
             for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
                 self.spend(name.len())?;
                 self.spend_value(format)?;
@@ -53,7 +55,8 @@ impl Budget {
                 }
             }
         }
-        // Also count embedded strings, which `get_string` omits.
+        // Also count strings that were inserted as embeds. `strings` includes them and `get_string` omits them, so
+        // their size is the difference.
         self.spend(strings.saturating_sub(text.get_string(txn).len()))
     }
 

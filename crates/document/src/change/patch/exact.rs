@@ -10,8 +10,8 @@ pub struct Inexact<'a> {
     pub number: &'a str,
 }
 
-/// Returns the first integer in the patch that `f64` cannot represent exactly, or the first number outside its range.
-/// Fractions are accepted and rounded as usual.
+/// Returns the first number in the patch that is too large for `f64`, or is an integer that `f64` would round.
+/// Fractions may be rounded and are not reported.
 pub fn find_inexact(patch: &str) -> Option<Inexact<'_>> {
     let bytes = patch.as_bytes();
     let (mut at, mut depth, mut operation) = (0, 0_usize, 0);
@@ -45,7 +45,7 @@ fn end_of_string(bytes: &[u8], mut at: usize) -> usize {
 }
 
 fn is_exact(number: &str) -> bool {
-    // The JSON parser rejects malformed numbers later.
+    // Let a malformed number pass here. The JSON parser rejects it later.
     let Ok(float) = number.parse::<f64>() else { return true };
     let whole = match number.split_once('.') {
         Some((whole, fraction)) if fraction.bytes().all(|digit| digit == b'0') => whole,

@@ -34,7 +34,7 @@ impl Patcher<'_, '_> {
         found.ok_or_else(|| self.missing(field))
     }
 
-    /// Resolves `path` to the container and the key or index that its last token refers to.
+    /// Resolves the JSON Pointer `path` to a root type, a map entry or an array element.
     pub fn place(&mut self, field: &str, path: &str) -> Done<Place> {
         let tokens = self.tokens(field, path)?;
         let Some((root, rest)) = tokens.split_first() else {
@@ -61,8 +61,9 @@ impl Patcher<'_, '_> {
         }
     }
 
-    /// Prepares a `test` operation that compares an empty root type with `{}`, `[]` or `""`. An empty root type has no
-    /// kind (map, array or text), so it takes the kind of `value`. A kind that the patch assigned earlier is kept.
+    /// Prepares a JSON Patch `test` operation that compares an empty root type with `{}`, `[]` or `""`. Yjs does not
+    /// record whether an empty root type is a map, an array or a text, so this function assumes the kind of `value`. If
+    /// an earlier operation of the patch already fixed the root type's kind, that kind stays.
     pub fn expect_kind(&mut self, place: &Place, value: &Value) {
         match place {
             Place::Root(root) if emptied(value).as_ref() == Some(value) && self.is_empty(root) => {
@@ -76,7 +77,8 @@ impl Patcher<'_, '_> {
         matches!(shape_of_root(self.txn, root), Shape::Nothing)
     }
 
-    /// Returns the root type that a path descends into. `token` is the next path token.
+    /// Returns the root type `root`, which is the first segment of a JSON Pointer. `token` is the pointer's second
+    /// segment.
     fn root(&mut self, root: &str, token: &str) -> Done<Shape> {
         let shape = shape_of_root(self.txn, root);
         let kind = match (&shape, self.kinds.get(root)) {
@@ -95,8 +97,8 @@ impl Patcher<'_, '_> {
         Ok(shape)
     }
 
-    /// Infers whether an empty root type is a map or an array. If it once had content, it keeps the kind that it had
-    /// then. If it was never used, it is an array if the next path token is `0` or `-`.
+    /// Infers whether an empty root type is a map or an array. A root type that once had content keeps its former kind.
+    /// A root type that was never used is an array if `token`, the next segment of the JSON Pointer, is `0` or `-`.
     fn kind_of_empty(&self, root: &str, token: &str) -> Done<Value> {
         let is_array = match index(token) {
             None => false,
