@@ -17,7 +17,8 @@ const SLOW_POINT: &str = "CONCLAVE_SLOW_POINT";
 /// continue past the crash point in the meantime.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 
-/// The requested crash point, and the number of hits left until the process stops there.
+/// The crash point that `CONCLAVE_CRASH_POINT` names, and how many more times the process must reach the point before
+/// it stops.
 struct Wanted {
     point: Option<Point>,
     left: AtomicU64,

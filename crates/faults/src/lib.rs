@@ -18,15 +18,16 @@ pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
 /// A place where a process may be stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
-    /// A batch of the log is written, not synced.
+    /// A batch of Raft log entries is written but not yet synced to disk.
     LogWritten,
-    /// A batch of the log is synced, but its waiters have not been notified.
+    /// A batch of Raft log entries is synced to disk, but the tasks that wait for the sync have not been notified.
     LogSynced,
-    /// A vote is written, not synced.
+    /// A Raft vote is written but not yet synced to disk.
     VoteWritten,
-    /// A batch of entries is applied, but its replies have not been sent.
+    /// A batch of Raft log entries is applied to the state machine, but the replies to the clients have not been sent.
     Applied,
-    /// A log purge is queued for writing, behind the state machine writes of the entries that it deletes.
+    /// The deletion of old Raft log entries is waiting in the write queue. The state machine has already written the
+    /// results of applying those entries.
     PurgeQueued,
     /// Some parts of a snapshot have arrived, not all.
     SnapshotReceiving,
@@ -34,11 +35,11 @@ pub enum Point {
     SnapshotInstalling,
     /// A snapshot has replaced the state, but Raft has not been notified.
     SnapshotInstalled,
-    /// A lease of queue items is committed, but the delivery has not been sent to the consumer.
+    /// The command that assigns queue items to a consumer is committed, but the consumer has not been sent the items.
     LeaseCommitted,
     /// A Yjs document's updates are merged, and the result is about to replace them in the store.
     CompactionSwap,
-    /// A Yjs document's merged updates have just replaced the original ones in the store.
+    /// The result of merging a Yjs document's updates has just replaced those updates in the store.
     CompactionSwapped,
     /// A damaged store is marked unusable in the identity file, but its replacement does not exist yet.
     StoreCondemned,
@@ -49,9 +50,10 @@ pub enum Point {
 pub enum Bug {
     /// A sync of the log returns without syncing.
     SkipSync,
-    /// The leader answers a proposal once it is in its own log, before a majority has it.
+    /// The leader acknowledges a write as soon as the entry is in the leader's own log, before a majority has the
+    /// entry.
     AcknowledgeBeforeQuorum,
-    /// An acknowledgement of a delivery is accepted without checking its attempt number.
+    /// A consumer's acknowledgement of a queue item is accepted even if it belongs to an earlier delivery attempt.
     IgnoreFence,
     /// A read is served without first confirming that this replica is still the leader.
     ReadWithoutBarrier,

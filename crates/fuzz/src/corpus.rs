@@ -20,7 +20,8 @@ use crate::random::Random;
 const SESSIONS: &str = include_str!("../corpus/sessions.txt");
 /// Inputs that once caused a failure. Each line has the target name, the input in hex, and a description after `#`.
 const REGRESSIONS: &str = include_str!("../corpus/regressions.txt");
-/// A single-author trace. The smallest one is used, because every worker process loads it.
+/// File name of a recording of one author's edits. Every worker process loads the file, so the fuzzer uses the smallest
+/// recording.
 const TRACE: &str = "sveltecomponent.json.gz";
 /// Number of transactions used from the trace.
 const TYPED: usize = 1_000;
@@ -101,12 +102,12 @@ pub fn hostile_updates() -> Vec<Bytes> {
     let one_block = |info: u8, content: &[u8]| [&[1, 1, 1, 0, info, 1, 1, b't'], content, &[0]].concat();
     let nested = |depth: usize| one_block(8, &[vec![1], [117, 1].repeat(depth), vec![126]].concat());
     let updates = [
-        // Stack overflow: deeply nested arrays, maps and JSON.
+        // Updates that try to overflow the stack with deeply nested arrays, maps and JSON.
         nested(100_000),
         nested(64),
         one_block(8, &[vec![1], [118, 1, 1, b'k'].repeat(50_000), vec![126]].concat()),
         one_block(5, &[&[0x80, 0x80, 4][..], &[b'['; 65_536]].concat()),
-        // Memory exhaustion: huge element counts without the data.
+        // Updates that try to exhaust memory: each declares a huge count or length, but omits the data.
         [&HUGE[..], &[1, 1, 0]].concat(),
         [&[1], &HUGE[..], &[1, 0, 0]].concat(),
         one_block(8, &HUGE),
@@ -116,13 +117,14 @@ pub fn hostile_updates() -> Vec<Bytes> {
         one_block(3, &HUGE),
         [&[0], &HUGE[..]].concat(),
         [&[0, 1, 1], &HUGE[..]].concat(),
-        // Tiny updates (seven bytes) that declare about 2^31 elements, and an update that skips as many clocks.
+        // Updates of a few bytes that declare about 2^31 elements, and one update that skips about 2^31 clock values.
         [&[1, 1, 1, 0, 0], &HUGE[..], &[0]].concat(),
         [&[1, 1, 1, 0, 0], &MOST[..], &[0]].concat(),
         one_block(1, &MOST),
         [&[1, 1, 1, 0, 10], &MOST[..], &[0]].concat(),
         [&[0, 1, 1, 1, 0], &MOST[..]].concat(),
-        // A missing parent, clients that depend on each other, and an element that is its own neighbour.
+        // Updates with impossible references: a missing parent, two Yjs clients that depend on each other, and an
+        // element that is its own neighbour.
         vec![1, 1, 1, 0, 4, 0, 9, 9, 1, b'a', 0],
         [
             &[2, 2, 2, 0, 0x84, 1, 1, 1, b'x', 0x84, 2, 0, 1, b'y'][..],

@@ -1,5 +1,5 @@
-//! Generates Yjs updates from the format's grammar, referring to existing elements. Most are valid but unlike any
-//! editor's.
+//! Generates random Yjs updates that follow the encoding's grammar and refer to existing elements. Most of the updates
+//! are valid, although no real editor would produce them.
 
 use std::collections::BTreeMap;
 

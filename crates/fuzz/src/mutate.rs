@@ -11,8 +11,8 @@ use crate::random::Random;
 const MAX_PARTS: usize = 48;
 const MAX_PART_BYTES: usize = 32 << 10;
 
-/// Boundary values for number parsers: the limits of one byte and of the integer widths in Yjs, yrs and protobuf, and
-/// lengths from 2^27 to 2^31, which once caused huge allocations.
+/// Numbers that are likely to break a parser. Most are limits of one byte or of the integer types in Yjs, yrs and
+/// protobuf. The values from 2^27 to 2^31 once caused huge allocations when used as lengths.
 const BOUNDARIES: [u64; 20] = [
     0,
     1,
@@ -74,7 +74,7 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
     match random.below(13) {
         0 if !bytes.is_empty() => bytes[inside] ^= 1 << random.below(8),
         1 if !bytes.is_empty() => bytes[inside] = random.byte(),
-        // Most numbers, type tags and lengths in an update are this small.
+        // Write a byte below 12, because most numbers, type tags and lengths in a Yjs update are below 12.
         2 if !bytes.is_empty() => bytes[inside] = random.below(12) as u8,
         3 if !bytes.is_empty() => {
             bytes[inside] =
@@ -88,8 +88,8 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
             let again = bytes[range(bytes.len(), random)].to_vec();
             bytes.splice(at..at, again);
         }
-        // Splice in a piece of the other input: insert it, overwrite a range with it, or replace the tail with its
-        // tail.
+        // The next three mutations copy bytes from a second input, `donor`. The copied bytes are inserted, overwrite a
+        // range, or replace the end of `bytes`.
         9 => drop(bytes.splice(at..at, donor[range(donor.len(), random)].to_vec())),
         10 => drop(bytes.splice(range(bytes.len(), random), donor[range(donor.len(), random)].to_vec())),
         11 => drop(bytes.splice(at.., donor[random.below(donor.len() + 1)..].to_vec())),

@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use crate::input::Input;
 use crate::worker::{BROKEN, DONE, Length, Progress};
 
-/// Number of findings after which a target is abandoned, because more would add no information.
+/// Number of failing inputs after which the fuzzer stops testing a target. Further failures would add no information.
 const MAX_FINDINGS: usize = 8;
 /// Maximum bytes of a crashed worker's stderr to report.
 const MAX_STDERR_BYTES: usize = 300;
@@ -91,7 +91,7 @@ fn run_one_worker(plan: &Plan, target: &str, seed: u64, length: Length) -> Resul
     let mut command = Command::new(&plan.program);
     command.arg("work").args([target, &seed.to_string(), &length.to_string()]).arg(&current);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(std::fs::File::create(&words)?);
-    // The input identifies a finding, so no backtrace is needed.
+    // A failure can be reproduced from its input, so the worker need not print a backtrace.
     command.env("RUST_BACKTRACE", "0");
     let mut child = command.spawn().with_context(|| format!("cannot start {}", plan.program.display()))?;
     let lines = spawn_output_reader(&mut child)?;

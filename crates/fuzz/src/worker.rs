@@ -1,8 +1,9 @@
-//! Runs the inputs of one target in a separate process, which any input may crash.
+//! Runs the inputs of one target in a separate process, because any input may crash the process.
 //!
-//! Each input is written to a file before it runs, so that the supervisor knows which input caused a crash. The memory
-//! limit is above what any legitimate input needs, and the stack is a quarter of a server thread's. An input that
-//! causes a huge allocation or deep recursion exceeds these limits and crashes the process.
+//! The worker writes each input to a file before running it, so that the supervisor knows which input caused a crash.
+//! The worker limits its memory to more than any legitimate input needs. The worker's stack is a quarter of the size of
+//! a server thread's stack. An input that causes a huge allocation or deep recursion exceeds these limits and crashes
+//! the process.
 
 use std::fmt;
 use std::fs::File;
@@ -25,13 +26,14 @@ use crate::mutate::mutate;
 use crate::random::Random;
 use crate::target::{self, Outcome, Target};
 
-/// Memory limit of a worker. It is low enough to catch a known bad case, in which yrs allocates 264 MB for a six-byte
-/// state vector.
+/// Memory limit of a worker process. yrs is known to allocate 264 MB for a certain six-byte state vector, and the limit
+/// is low enough to detect that allocation.
 const MAX_ADDRESS_SPACE_BYTES: u64 = 256 << 20;
 const STACK_BYTES: usize = 512 << 10;
 /// Interval between progress reports.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
-/// Number of passing inputs kept for further mutation, in addition to the seeds.
+/// Number of inputs that a worker keeps for further mutation after they passed all checks. The target's starting inputs
+/// are kept in addition.
 const POOL: usize = 512;
 
 /// The target, seed and length of a worker's run.

@@ -74,7 +74,8 @@ fn each_kind_of_worker_crash_is_reported_with_its_input() {
     };
     let mut seen = [("panic", "a planted panic"), ("stack", "overflow"), ("memory", "alloc"), ("hang", "come back")]
         .map(|(input, what)| (input, what, false));
-    // The seed decides which of the four failures comes first, so try up to 100 seeds to see them all.
+    // The fake target can fail in four ways, and the random seed decides which failure a run finds first. Try up to 100
+    // seeds, until each of the four failures has been found.
     for first in 0..100 {
         let tally = supervisor::run(&Plan { seed: 1_000 * first, ..plan.clone() }, "planted").expect("workers run");
         for finding in tally.findings {

@@ -36,7 +36,7 @@ pub struct Caller {
     signer: ClaimsSigner,
 }
 
-/// Signs claims for hosts.
+/// Signs the claims of a caller's token, so that a host can trust the claims without verifying the token.
 #[derive(Clone)]
 pub struct ClaimsSigner {
     secret: [u8; 32],
@@ -89,8 +89,8 @@ impl Caller {
         &self.claims.project
     }
 
-    /// Waits until the caller's token and any [renewal](Self::prolong) have expired. Reads the wall clock only once, so
-    /// a later clock jump does not close open streams.
+    /// Waits until the caller's token has expired, including any [renewal](Self::prolong). Reads the wall clock once
+    /// and then uses timers, so that a jump of the wall clock does not close open streams.
     pub async fn wait_for_token_expiry(&self) {
         let mut counted = self.signer.clock.wall();
         loop {
@@ -103,8 +103,9 @@ impl Caller {
         }
     }
 
-    /// Renews the caller's token for all its open streams. Returns false, and changes nothing, if the new token's
-    /// claims differ in anything but the expiry time.
+    /// Extends the caller's token to the expiry time of `newer`, for all of the caller's open streams. The two tokens
+    /// must have the same claims, apart from the expiry time. If other claims differ, returns false and changes
+    /// nothing.
     pub fn prolong(&self, newer: &Caller) -> bool {
         let mut newest = self.signer.claims.lock();
         let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(**newest).clone() };
@@ -121,7 +122,8 @@ impl Caller {
 }
 
 impl ClaimsSigner {
-    /// Returns the signed claims header. Hosts accept a signature for one minute, so each attempt is signed again.
+    /// Returns the header that passes the caller's token claims to a host, with the gateway's signature. A host accepts
+    /// the signature for only one minute, so the gateway signs the claims again for each retry.
     pub fn header(&self) -> (HeaderName, HeaderValue) {
         let text = conclave_auth::claims_header_value(&self.secret, &self.claims.lock(), self.clock.wall());
         (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))

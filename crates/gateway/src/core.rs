@@ -19,8 +19,8 @@ use crate::pool::Pool;
 use crate::retained::RetainedBudget;
 use crate::routing::Router;
 
-/// Settings of the gateway-wide retry budget, which allows a minimum rate of retries plus a share of the recent calls.
-/// The limit prevents retries from keeping an overloaded cluster down.
+/// Settings of the retry budget that all calls of a gateway share. The budget allows 10 retries per second, plus 20% of
+/// the number of calls in the last 10 s. Unlimited retries could keep an overloaded cluster from recovering.
 const RETRY_WINDOW: Duration = Duration::from_secs(10);
 const RETRIES_PER_SECOND: u32 = 10;
 const RETRIED_SHARE: f32 = 0.2;
@@ -43,9 +43,10 @@ pub struct Core {
     pub streams: TaskTracker,
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
-    /// Owns the document sessions that are still closing after their editors disconnected.
+    /// Tracks the tasks that close a document's session after the WebSocket editor has disconnected.
     pub leaving: TaskTracker,
-    /// Allows only one editor message that is too large for a single push to be processed at a time.
+    /// Has one permit, so that the gateway processes only one large editor message at a time. A message is large if it
+    /// does not fit in one `PushUpdate` request.
     pub large_messages: Arc<Semaphore>,
 }
 

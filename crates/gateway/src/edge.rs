@@ -71,10 +71,12 @@ impl Edge {
             // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
             // instead of queueing until its caller times out.
             .load_shed()
-            // The concurrency limit also covers token verification. A session or server stream counts towards this
-            // limit only until its own task starts. Open sessions and open server streams each have a separate limit.
+            // A call counts towards the concurrency limit already while its token is verified. A session or server
+            // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
+            // many stay open.
             .concurrency_limit(max_calls)
-            // Authentication comes directly before the handler, which therefore never sees an unverified caller.
+            // Authentication is the last layer before the handler, so the handler receives only calls with a verified
+            // token.
             .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
             .service(calls);
         let guarded = Calls::new(service_fn(move |request: Request<Body>| {

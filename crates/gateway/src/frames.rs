@@ -49,9 +49,10 @@ impl Deframer {
         Ok(Run(self.carry.split_to(whole).freeze()))
     }
 
-    /// Like [`push`](Self::push), but avoids copying the messages that are entirely in this chunk. Returns two possibly
-    /// empty runs: the message started by earlier chunks, then the others. Use it for bodies whose chunks usually end
-    /// inside a message.
+    /// Like [`push`](Self::push), but avoids copying the messages that lie entirely within `chunk`. Returns two
+    /// batches, either of which may be empty. The first batch holds the message that began in an earlier chunk, and the
+    /// second holds the remaining complete messages. Use this method for bodies whose chunks usually end inside a
+    /// message.
     pub fn push_without_copying(&mut self, mut chunk: Bytes) -> Result<[Run; 2], FrameError> {
         let mut begun = Run::default();
         if !self.carry.is_empty() {

@@ -25,8 +25,8 @@ use crate::server;
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Health check service name for readiness. Reports serving once the gateway has a shard map.
 const READY: &str = "";
-/// Health check service name for liveness. Always reports serving, so that a host outage does not get gateways
-/// restarted.
+/// Health check service name for liveness. Always reports serving, so that an orchestrator does not restart gateways
+/// when only the hosts are down.
 const LIVE: &str = "live";
 
 /// A stateless node that accepts client connections and forwards their calls to hosts.
@@ -123,8 +123,8 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
             core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
-        // Apply all leader hints again. A hint is skipped if its host is not in the shard map, and the new map may now
-        // include that host.
+        // Tell the router again about every reported leader. An earlier iteration may have skipped a leader whose host
+        // was not in the shard map yet.
         for hint in hints.iter() {
             if let Some(host) = core.router.host_named(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });

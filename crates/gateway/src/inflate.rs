@@ -1,8 +1,8 @@
 //! Decompresses requests that a client sends with gzip. Hosts never see compressed messages.
 //!
-//! tonic's own decoder is not used, because it reports a cancelled request as one that ended normally. A cancelled
-//! session would then look cleanly closed, and its participant would leave the room at once instead of staying until
-//! its lease expires.
+//! The gateway does not use tonic's decoder, which reports a cancelled request as one that ended normally. Sessions
+//! need the difference. After a normal end, the participant leaves the room immediately. After a cancellation, the
+//! participant stays present until its lease expires.
 
 use std::io::Read;
 use std::pin::Pin;
@@ -27,8 +27,9 @@ const COMPRESSED: u8 = 1;
 /// Number of messages in a method's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Messages {
-    /// The request has one message, which stays compressed until the client has ended the request. Otherwise a client
-    /// could send a few kilobytes that expand to 4 MiB, and hold that memory by never ending the request.
+    /// The request has one message, which the gateway decompresses only after the client has ended the request.
+    /// Decompressing earlier would let a client tie up 4 MiB by sending a few compressed kilobytes and never ending the
+    /// request.
     One,
     Many,
 }
@@ -45,7 +46,8 @@ pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
     }
 }
 
-/// Yields one message at a time, because a few compressed kilobytes may hold many large messages.
+/// A request body that decompresses one message at a time. A few compressed kilobytes may hold many large messages, so
+/// decompressing them together could use too much memory.
 struct InflatedBody {
     body: Fuse<Body>,
     /// Received bytes that were not yielded yet.
@@ -56,8 +58,8 @@ struct InflatedBody {
 impl InflatedBody {
     /// Returns true if the received messages may be decompressed now.
     fn may_decompress_now(&self) -> bool {
-        // Stop buffering once the data exceeds the size limit of one message. Pass it on, so that the `Deframer` that
-        // reads this body rejects it.
+        // Stop waiting for the end of the request once more than one maximum-size message is buffered. Pass the data on
+        // to the `Deframer` that reads this body, which rejects the request.
         let is_too_long = self.received.len() > PREFIX_BYTES + MAX_UNARY_BYTES;
         self.messages == Messages::Many || self.body.is_end_stream() || is_too_long
     }
@@ -75,7 +77,7 @@ impl http_body::Body for InflatedBody {
                 return Poll::Ready(Some(Ok(Frame::data(message))));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                // Requests have no trailers in gRPC.
+                // Ignore frames without data. Only trailers have no data, and gRPC requests have no trailers.
                 Some(Ok(frame)) => self.received.put(frame.into_data().unwrap_or_default()),
                 None if !self.received.is_empty() => {
                     return Poll::Ready(Some(Ok(Frame::data(last_message(&mut self.received)))));
@@ -90,7 +92,8 @@ impl http_body::Body for InflatedBody {
 /// that reads this body reports a truncated message.
 const INCOMPLETE: [u8; 1] = [0];
 
-/// Takes the next message of a body that has ended.
+/// Removes and returns the next message in `received`, after the request body has ended. Returns `INCOMPLETE` if only
+/// part of a message remains.
 fn last_message(received: &mut BytesMut) -> Bytes {
     next_message(received).unwrap_or_else(|| {
         received.clear();
@@ -98,10 +101,12 @@ fn last_message(received: &mut BytesMut) -> Bytes {
     })
 }
 
-/// Takes and decompresses the next message, if it has been received completely.
+/// Removes the next message from `received` and decompresses it. Returns `None` until the message has arrived
+/// completely.
 ///
-/// Errors are left to the `Deframer` that reads this body. For an oversized message, only the length prefix is passed
-/// on. A message that is not valid gzip is passed on with its compression flag still set.
+/// This function reports no errors. Instead it returns bytes that the next reader, a `Deframer`, rejects:
+/// - for an oversized message, only the length prefix;
+/// - for invalid gzip data, a message whose compression flag is still set.
 fn next_message(received: &mut BytesMut) -> Option<Bytes> {
     let length = u32::from_be_bytes(received.get(1..PREFIX_BYTES)?.try_into().ok()?);
     if length as usize > MAX_UNARY_BYTES {

@@ -19,7 +19,7 @@ impl Jitter {
         Duration::from_millis(range.start + self.number() % width)
     }
 
-    /// Returns the next number. A number repeats only after all 2^64 values.
+    /// Returns the next pseudo-random number. The sequence repeats only after 2^64 numbers.
     pub fn number(&self) -> u64 {
         const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut mixed = self.0.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);

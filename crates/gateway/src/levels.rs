@@ -1,8 +1,9 @@
-//! Refuses methods that need a higher feature level than the cluster has, that is, methods that some host does not
-//! support yet.
+//! Refuses methods that some host does not support yet during a rolling upgrade. Each method needs a minimum feature
+//! level, which the gateway compares with the cluster's level.
 //!
-//! Upgraded hosts refuse these methods too, but an old host cannot do so cleanly. It fails an unknown call without a
-//! Conclave error reason, and ends a session when it receives an unknown frame.
+//! The gateway must make this check because a host with old software cannot refuse a new method cleanly. An old host
+//! fails an unknown call without a Conclave error reason, and ends a session that sends an unknown frame. Upgraded
+//! hosts make the same check as the gateway.
 
 use conclave_cluster::{ClusterTable, LeaderHints, NodeState};
 use conclave_proto::methods::Method;
@@ -10,14 +11,15 @@ use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
 use parking_lot::RwLock;
 
-/// The feature levels of the cluster and its hosts. Set only while the cluster is below the latest level.
+/// The feature levels of the cluster and its hosts during an upgrade. Holds `None` once the cluster has reached the
+/// latest level.
 #[derive(Debug, Default)]
 pub struct Levels(RwLock<Option<Upgrading>>);
 
 #[derive(Debug)]
 struct Upgrading {
     cluster: FeatureLevel,
-    /// The address of each host, and the level that it understands.
+    /// The address of each host, and the highest feature level that the host supports.
     hosts: Vec<(String, FeatureLevel)>,
 }
 
@@ -30,7 +32,8 @@ impl Levels {
         });
     }
 
-    /// True while the cluster is below the latest feature level. Only then can [`Self::check`] refuse a method.
+    /// True while the cluster has not enabled all features of this release. When this returns false, [`Self::check`]
+    /// accepts every method.
     pub fn is_upgrading(&self) -> bool {
         self.0.read().is_some()
     }

@@ -1,13 +1,14 @@
 //! The stateless gateway: verifies tokens, finds the leader of a room's shard, forwards bytes and hides host failures.
 //!
-//! Its only state is a cached shard map, leader hints, the unanswered frames of sessions and the progress of
-//! subscriptions. It must not depend on what a request does. It reads only a request's resource name and a frame's
-//! envelope, and forwards everything else unchanged, because re-encoding would drop the fields of newer clients. It
-//! persists nothing and makes no decisions about rooms.
+//! The gateway persists nothing and makes no decisions about rooms. In memory it keeps only the shard map, the last
+//! known leaders, the unanswered frames of sessions and the progress of subscriptions. The gateway's code must not
+//! depend on what a request does. The gateway decodes only a request's resource name and a few routing fields of each
+//! frame. Everything else is forwarded as raw bytes, because re-encoding would drop fields that only newer clients
+//! know.
 //!
 //! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
-//! sessions. Streams and sessions survive a host failure. All three use [`retry_loop`] to pick a host, following the table
-//! in [`retry`]. Start with [`edge`], where calls come in.
+//! sessions. Streams and sessions survive a host failure. All three paths use [`retry_loop`] to pick a host, following
+//! the rules in [`retry`]. Start reading at [`edge`], where calls come in.
 
 mod auth;
 mod core;

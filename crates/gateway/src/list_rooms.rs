@@ -1,8 +1,9 @@
 //! Implements ListRooms, the only call that queries every shard.
 //!
-//! Shards are queried in order. The page token holds a shard and a position in it, in a format that leaders and
-//! gateways share. A leader with no more rooms returns a token for the next shard. The gateway follows the tokens until
-//! the page reaches its room count or the message size limit.
+//! The gateway queries the shards one after another. A page token holds a shard number and a position among that
+//! shard's rooms. Both leaders and gateways can decode the token. When a leader has listed its last room, it returns a
+//! token that points to the next shard. The gateway keeps querying until the page has the requested number of rooms or
+//! reaches the message size limit.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;
@@ -14,8 +15,8 @@ use tonic::Status;
 use crate::frames::{Run, framed};
 use crate::unary::{Call, malformed};
 
-/// Maximum number of shards queried for one page. Without it, one call could query every shard of a nearly empty
-/// cluster to fill its page. At the limit, the caller gets a short page and a next page token.
+/// Maximum number of shards queried for one page of rooms. In a nearly empty cluster, a call would otherwise query
+/// every shard while trying to fill its page. At the limit, the caller gets a short page and a next page token.
 const SHARDS_PER_PAGE: usize = 128;
 
 /// Returns one page of rooms.
@@ -43,7 +44,7 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         let answer = call.forward_read_to_shard(shard, framed(&part)).await?;
         bytes += answer.message().len();
         if bytes > MAX_PAGE_BYTES && !page.rooms.is_empty() {
-            // This shard's response does not fit, so the next page starts with it.
+            // This shard's rooms would make the page too large. Leave them for the next page.
             break;
         }
         let part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;

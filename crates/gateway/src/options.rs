@@ -15,29 +15,33 @@ pub struct GatewayOptions {
     pub max_sessions: usize,
     /// Maximum number of open server streams. Further streams fail with OVERLOADED. Default 50,000.
     pub max_streams: usize,
-    /// Age at which a connection gets GOAWAY, minus up to 10% jitter. Open calls and streams continue. A Kubernetes
-    /// Service picks a gateway only when a client connects, so existing clients must reconnect to reach a newly added
-    /// gateway. Applies only to clients that use an official gRPC library; others would report an error. Default 10
-    /// min.
+    /// Age at which the gateway sends HTTP/2 GOAWAY on a connection, to make the client reconnect. Each connection's
+    /// limit is lowered at random by up to 10%. Open calls and streams continue.
+    ///
+    /// Reconnecting spreads clients over newly added gateways, because a Kubernetes Service picks a gateway only when a
+    /// client connects. Only clients that use an official gRPC library get GOAWAY, because other clients would report
+    /// an error. Default 10 min.
     pub max_connection_age: Duration,
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes, AWS's
     /// load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
     pub max_stream_idle: Duration,
-    /// Total bytes of client frames that all sessions may retain for resending. Above the limit, the gateway stops
-    /// reading from sessions that have unanswered frames.
+    /// Total bytes of client requests that the gateway may keep in order to resend them after a host failure. Above the
+    /// limit, the gateway stops reading from sessions that have unanswered requests.
     ///
-    /// At most half is available for long-lived requests: subscriptions, participants and server streams. A
-    /// subscription that does not fit ends with an error when its host fails. A server stream that does not fit fails
-    /// with OVERLOADED. Default 64 MiB.
+    /// Long-lived requests (subscriptions, participants and server streams) may use at most half of the limit. If the
+    /// gateway has no space to keep a subscription's request, the subscription runs until its host fails and then ends
+    /// with an error. If the gateway has no space to keep a server stream's request, the stream fails with OVERLOADED.
+    /// Default 64 MiB.
     pub retained_bytes: usize,
-    /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before a
-    /// document, and its `token` function may call another server. Default 60 s, as in the Hocuspocus server.
+    /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before it opens a
+    /// document, and may first have to fetch the token from another server. Default 60 s, as in the Hocuspocus server.
     pub first_token_within: Duration,
-    /// Minimum age of a WebSocket before the gateway closes it, except on shutdown. Many editors reconnect immediately,
-    /// so this limits the reconnect rate of a rejected editor. Default 5 s.
+    /// Minimum time that the gateway keeps a WebSocket open, except on shutdown. Many editors reconnect immediately
+    /// after a close, so delaying the close limits how often a rejected editor reconnects. Default 5 s.
     pub min_socket_age: Duration,
-    /// Name of this cluster in the `aud` of participants' tokens. A token that names only other audiences is refused; one
-    /// without `aud` is accepted. Default none: `aud` is not read.
+    /// Name of this cluster in the `aud` (audience) claim of participants' tokens. The gateway refuses a token whose
+    /// `aud` does not include this name, but accepts a token without `aud`. By default no name is set, and the gateway
+    /// ignores `aud`.
     pub token_audience: Option<String>,
     /// Enables the gRPC reflection service. Default false.
     pub reflection: bool,
@@ -78,7 +82,8 @@ mod tests {
 
     #[test]
     fn idle_streams_get_empty_batches_before_usual_proxies_close_them() {
-        // The default idle timeout of AWS's Application Load Balancer, and an allowance for transit time.
+        // By default, AWS's Application Load Balancer closes a connection after 60 s without traffic. Allow 10 s for
+        // the gateway's empty batch to reach the load balancer.
         const CLOSED_AFTER: Duration = Duration::from_secs(60);
         const ON_ITS_WAY: Duration = Duration::from_secs(10);
         assert!(GatewayOptions::default().max_stream_idle + ON_ITS_WAY < CLOSED_AFTER);

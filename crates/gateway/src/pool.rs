@@ -1,8 +1,9 @@
 //! Pools the gateway's HTTP/2 connections to hosts.
 //!
-//! Each host gets four connections, because h2 limits a connection to one lock and one core. A call uses the connection
-//! with the fewest streams. Connections are opened lazily and reopened after a failure. Idle connections are pinged,
-//! because calls to a vanished peer would otherwise hang.
+//! The gateway opens four connections to each host. The h2 crate guards a connection with one lock, so a single
+//! connection can use only one core. A call uses the connection with the fewest streams. Connections are opened lazily
+//! and reopened after a failure. The gateway pings idle connections, so that calls do not hang on a connection to a
+//! host that has vanished.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,13 +19,15 @@ use tower::ServiceExt;
 use crate::retry::Failure;
 
 const CONNECTIONS_PER_HOST: usize = 4;
-/// HTTP/2 stream window. Limits the data that a stalled client can keep buffered on its stream to the host.
+/// HTTP/2 flow-control window of one stream. Limits how much of a host's response the gateway buffers for a client that
+/// has stopped reading.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
-/// Number of host addresses above which hosts without open streams are evicted. Addresses accumulate as hosts restart.
+/// When the pool holds this many host addresses, it drops the connections to all hosts that have no open streams. Old
+/// addresses accumulate because a restarted host may have a new address.
 const MAX_HOSTS: usize = 1_024;
 
 /// Connections to every host that was called.
@@ -55,7 +58,8 @@ impl Drop for StreamGuard {
     }
 }
 
-/// A response whose headers have arrived, and the guard to hold while its body is read.
+/// A host's response whose headers have arrived, and a guard that counts the response as an open stream of its
+/// connection. Hold the guard until the body has been read.
 pub type Opened = (http::Response<Body>, StreamGuard);
 
 impl Pool {

@@ -1,5 +1,5 @@
-//! Defines the result of a call's handler. Once the handler has returned it, the call no longer counts towards the
-//! concurrency limit.
+//! Defines [`Reply`], which the handler of a call returns. A call stops counting towards the gateway's concurrency
+//! limit when its handler returns.
 
 use http::Response;
 use tokio::sync::oneshot;
@@ -8,7 +8,8 @@ use tonic::body::Body;
 
 use crate::wire;
 
-/// A response, or a server stream that still waits for a host. Waiting streams do not count as concurrent calls.
+/// A handler's result: either a finished response, or a server stream that no host has accepted yet. A waiting stream
+/// does not count towards the limit on concurrent calls.
 pub enum Reply {
     Ready(Response<Body>),
     Pending(PendingStream),
@@ -19,7 +20,8 @@ pub enum Reply {
 /// A gRPC client retries a call automatically only if it has not received response headers. To keep that retry
 /// possible, a stream that fails at once gets only an error status and no headers.
 pub struct PendingStream {
-    /// Receives the error status if the stream is rejected. Closed without a value when a host accepts the stream.
+    /// Receives the error status if the stream is rejected. When a host accepts the stream, the sender is dropped
+    /// without sending.
     pub refused: oneshot::Receiver<Status>,
     pub body: Body,
 }

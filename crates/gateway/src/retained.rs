@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Requests that are retained for the lifetime of a stream, such as subscriptions, may use only the budget divided by
-/// this number. The rest stays available for frames that are retained only until their reply.
+/// Divides the budget to give the limit for requests that are kept until their stream ends, such as subscriptions. With
+/// 2, half of the budget always remains for frames that are kept only until their reply.
 const LONG_LIVED_DIVISOR: usize = 2;
 
-/// A byte budget shared by sessions and server streams. Each user must release the bytes that it reserved.
+/// A limit on the memory that holds requests for resending, shared by all sessions and server streams. Each session or
+/// stream must release the bytes that it reserved.
 #[derive(Debug)]
 pub struct RetainedBudget {
     used: AtomicUsize,
-    /// The part of `used` that is held for the lifetime of a stream.
+    /// The bytes of `used` that are reserved until a stream ends, for example for subscriptions.
     long_lived: AtomicUsize,
     limit: usize,
 }
@@ -25,8 +26,8 @@ impl RetainedBudget {
         self.used_bytes() < self.limit
     }
 
-    /// Reserves bytes for a frame that is retained only until its reply. Succeeds even above the limit, which is
-    /// enforced elsewhere: a session stops reading from its client when the budget is exhausted.
+    /// Reserves bytes for a frame that the gateway keeps until the frame is answered. The reservation succeeds even if
+    /// it exceeds the budget. Each session enforces the budget itself, by pausing reads from its client.
     pub fn take(&self, bytes: usize) {
         self.used.fetch_add(bytes, Ordering::Relaxed);
     }

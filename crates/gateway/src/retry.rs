@@ -1,4 +1,4 @@
-//! The gateway's retry table: a pure function from a failed attempt to the next action.
+//! Decides what the gateway does after a failed attempt to call a host. The decision is a pure function.
 //!
 //! Invariant: a call that may have taken effect is resent only if the cluster can deduplicate it.
 
@@ -92,8 +92,8 @@ impl Failure {
     }
 }
 
-/// True if a host may return this status before it checks for a duplicate request. Such a status does not reveal
-/// whether an earlier attempt took effect.
+/// True if a host may return this status before it has checked whether the request is a retry. For example, an "expired
+/// token" error on a retry does not reveal whether the first attempt took effect.
 pub fn precedes_deduplication(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)

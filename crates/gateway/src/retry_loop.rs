@@ -1,7 +1,7 @@
 //! Runs the retry loop of one call: picks a host of the shard, waits between attempts, and decides when to give up.
 //!
-//! Unary calls, session attachments and server streams all use it. [`crate::retry`] chooses the action after a failure;
-//! this module performs it.
+//! Unary calls, sessions and server streams all use this loop to reach a leader. [`crate::retry`] chooses the action
+//! after a failure, and this module performs the action.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -15,23 +15,26 @@ use crate::core::Core;
 use crate::retry::{self, Failure, Next, Refusal, Repeat};
 use crate::routing::{LeaderHint, ShardHost};
 
-/// Maximum number of leader redirects to follow without waiting. More redirects suggest stale information.
+/// Maximum number of consecutive "not leader" redirects that a call follows without waiting. A longer chain of
+/// redirects suggests that the hosts name outdated leaders.
 const MAX_HOPS: u32 = 3;
-/// Delay between attempts to find a leader. A planned leadership transfer takes milliseconds, an election a second or
-/// two. The delay is short because it adds to the latency of calls during a transfer. With a maximum of 100 ms, the
-/// longest pause while draining a host rose from 99 to 132 ms.
+/// Delay between attempts to find a leader. A planned leadership transfer takes milliseconds, and an election takes a
+/// second or two. Calls made during a transfer wait for this delay, so the delay is short. In a measurement while a
+/// host was drained, raising the upper bound to 100 ms increased the longest pause from 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
 /// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
 const BUDGET_EXHAUSTED_WAIT_MS: std::ops::Range<u64> = 250..500;
-/// Upper limit on the retry delay that a departing host can request.
+/// Upper limit on the retry delay that a host can request when it tells the gateway to go elsewhere, for example on
+/// shutdown.
 const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 
 /// Time that a stream searches for a leader before it reports an error to the client. An election takes a second or
 /// two.
 pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. It is long
-/// because giving up early is harmful for a session. The abandoned attempt may still commit later, and then replaces
-/// the stream that the next attempt opened with the same resume token.
+/// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. The timeout is
+/// long because an abandoned attempt can harm a session. The host may still commit the abandoned attempt after the
+/// retry has succeeded. Both attempts carry the same resume token, so the late commit would displace the stream that
+/// the retry opened.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
@@ -55,8 +58,8 @@ impl Failed {
         }
     }
 
-    /// Creates a not-leader failure that names the new `leader`. Used when the former leader is unresponsive and cannot
-    /// return that error itself.
+    /// Creates a not-leader failure that names the new `leader`. The gateway creates this failure itself when the
+    /// former leader is unresponsive.
     pub fn deposed(leader: &ShardHost, term: u64) -> Self {
         Failed::ended(Some(ApiError::not_leader(Some(&leader.address), term).into()))
     }
@@ -75,7 +78,7 @@ pub enum Verdict {
     Pass(Status),
     /// The outcome is unknown: the call may have taken effect.
     Unknown,
-    /// The time or the retries ran out before any host accepted the call.
+    /// The loop ran out of time or retries, and no host had accepted the call.
     NoHostAnswered,
 }
 
@@ -217,8 +220,9 @@ impl<'a> RetryLoop<'a> {
         if self.remaining().is_zero() { ControlFlow::Break(final_verdict()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Returns the leader that the router knows to be serving, unless it is the host that was just tried. Returns a
-    /// leader at most `MAX_HOPS` times in a row, because the router's information may be stale.
+    /// Returns the shard's leader if the router knows that it is serving. Returns `None` if the last attempt already
+    /// went to that leader. The router's information may be stale, so this also returns `None` after `MAX_HOPS`
+    /// consecutive changes of host.
     fn other_serving_leader(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
@@ -243,15 +247,15 @@ impl<'a> RetryLoop<'a> {
         };
     }
 
-    /// Returns the delay before the next attempt to find a leader. If the retry budget is exhausted, the delay is
-    /// longer, but the call does not fail. Otherwise a single election could exhaust the budget and cause errors for
-    /// all clients.
+    /// Returns the delay before the next attempt to find a leader. When the retry budget is exhausted, the call waits
+    /// longer instead of failing. A single election can exhaust the budget, and must not cause errors for all clients.
     fn leader_retry_delay(&self) -> Duration {
         let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { BUDGET_EXHAUSTED_WAIT_MS };
         self.core.jitter.duration_ms(range)
     }
 
-    /// Waits up to `most` for news of a leader. Then selects that leader, or the next replica on timeout.
+    /// Waits up to `most` for a new leader to announce itself, and selects that leader for the next attempt. On
+    /// timeout, selects the shard's next replica.
     async fn wait_for_leader(&mut self, most: Duration) {
         if self.wait_for_leader_news(most).await {
             self.asked = self.core.router.first(self.shard);

@@ -1,8 +1,8 @@
 //! Maps a room to the host that leads its shard.
 //!
-//! The cluster table lists the hosts of each shard, and leader hints name the current leader. A wrong hint only costs
-//! an extra hop, because a host that is not the leader rejects the call. A host that did not answer is skipped for a
-//! second.
+//! The cluster table lists the hosts of each shard. The router also keeps a hint for each shard: the leader that was
+//! last reported. A wrong hint costs only one extra request, because a host that is not the leader rejects the call.
+//! After a host fails to answer, the router avoids the host for a second.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use conclave_types::{Clock, NodeUuid, ProjectId, RoomName, ShardId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Time for which an unresponsive host is skipped, if another host is available.
+/// Time for which the router prefers other hosts after a host has failed to answer.
 const SUSPECT_FOR: Duration = Duration::from_secs(1);
 
 /// A host of a shard.
@@ -63,15 +63,15 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Known {
     hint: LeaderHint,
-    /// True if the leader announced itself or has served a call. Followers name a newly elected leader a few
-    /// milliseconds before it can serve.
+    /// True if the leader is known to be ready, because it has announced itself or has served a call. False if only
+    /// other hosts have named the leader: followers learn of a new leader a few milliseconds before it is ready.
     serves: bool,
 }
 
 pub struct Router {
     map: watch::Sender<Option<Arc<ShardMap>>>,
     hints: Mutex<HashMap<ShardId, Known>>,
-    /// Signals each change of the leader hints.
+    /// Wakes waiting calls whenever the router's information about a leader changes.
     news: watch::Sender<()>,
     /// Unresponsive hosts, each with the monotonic time until which it is skipped.
     suspects: Mutex<HashMap<NodeUuid, Duration>>,
@@ -113,12 +113,13 @@ impl Router {
         Some(conclave_placement::shard_of(conclave_placement::slot(project, room), shards))
     }
 
-    /// Records a leader that announced itself. Ignores a hint with an older term.
+    /// Records a leader that has announced that it is ready to serve. Ignores `hint` if the router already knows a
+    /// newer Raft term.
     pub fn learn(&self, shard: ShardId, hint: LeaderHint) {
         self.note(shard, Known { hint, serves: true });
     }
 
-    /// Records a leader that another host named.
+    /// Records a leader that another host named in a redirect. The leader may not be ready to serve yet.
     pub fn hear(&self, shard: ShardId, hint: LeaderHint) {
         self.note(shard, Known { hint, serves: false });
     }
@@ -143,8 +144,8 @@ impl Router {
         self.host_of(shard, known.hint.node)
     }
 
-    /// Waits until a new leader of the shard announces that it is serving. Leaders announce this immediately, so calls
-    /// that wait for an election resume without delay.
+    /// Waits until a new leader of the shard announces that it is serving. A new leader announces itself as soon as it
+    /// can serve, so the wait adds no delay after an election.
     pub async fn wait_for_new_serving_leader(&self, shard: ShardId) {
         let mut news = self.news.subscribe();
         let before = self.known(shard);
@@ -158,8 +159,8 @@ impl Router {
         }
     }
 
-    /// Waits until a host other than `node` leads the shard in a newer term. A hung leader cannot report that it lost
-    /// the leadership, so the gateway relies on the leader hint that names its successor.
+    /// Waits until a host other than `node` leads the shard in a newer term. Callers use this to stop waiting for a
+    /// hung leader, which cannot report that it has been replaced.
     pub async fn wait_for_other_leader(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
         let known_term = self.known(shard).map_or(0, |known| known.hint.term);
@@ -190,7 +191,8 @@ impl Router {
         *known = Known { hint: LeaderHint { node, ..known.hint }, serves: true };
     }
 
-    /// Notes that this host did not answer when it was asked about this shard.
+    /// Records that `node` did not answer a call for `shard`. The router avoids the host for `SUSPECT_FOR`, and no
+    /// longer treats it as the shard's leader.
     pub fn suspect(&self, shard: ShardId, node: NodeUuid) {
         let mut hints = self.hints.lock();
         if hints.get(&shard).is_some_and(|known| known.hint.node == node) {
@@ -207,8 +209,8 @@ impl Router {
         self.suspects.lock().get(&node).is_some_and(|until| *until > self.clock.monotonic())
     }
 
-    /// Returns the host to try first: the known leader, else the first host not suspected to be down, else the first
-    /// host.
+    /// Returns the host to try first. Prefers the known leader, and then any host that is not suspected to be down. If
+    /// all hosts are suspected, returns the shard's first host.
     pub fn first(&self, shard: ShardId) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;
@@ -217,8 +219,10 @@ impl Router {
         leading.or_else(|| hosts.iter().find(|host| !self.is_suspect(host.node))).or(hosts.first()).cloned()
     }
 
-    /// Returns the host to try after `asked` failed: the known leader if it is another host, else the next host not
-    /// suspected to be down, else the next host.
+    /// Returns the host to try after a call to the host `asked` has failed. In order of preference:
+    /// 1. the known leader, unless it is `asked` or is suspected to be down;
+    /// 2. the shard's next host that is not suspected to be down;
+    /// 3. the shard's next host.
     pub fn after(&self, shard: ShardId, asked: NodeUuid) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;

@@ -27,8 +27,8 @@ use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 const MAX_STREAMS: u32 = 4_096;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Length of the HTTP/2 connection preface. A connection that has sent fewer bytes within `HEADER_TIMEOUT` is closed.
-/// This does not harm an HTTP/1 request of fewer bytes, which is answered long before then.
+/// Length of the HTTP/2 connection preface. The server closes a connection that has not sent this many bytes within
+/// `HEADER_TIMEOUT`. An HTTP/1 request may be shorter than the preface, but is answered long before the timeout.
 const PREFACE_BYTES: usize = 24;
 /// Pause after a failed `accept`. Errors such as "too many open files" persist, so retrying at once would waste CPU.
 const NOT_ACCEPTED_PAUSE: Duration = Duration::from_millis(10);
@@ -104,15 +104,16 @@ where
     connections.wait().await;
 }
 
-/// Returns true if the client uses an official gRPC library. After GOAWAY, these libraries open a new connection and
-/// retry the requests that were not sent. hyper, on which tonic is built, fails the next request instead.
+/// Returns true if the client uses an official gRPC library. After an HTTP/2 GOAWAY, the official libraries open a new
+/// connection and retry the unsent requests. A client that uses tonic, which is built on hyper, fails its next request
+/// instead.
 fn is_from_grpc_library(headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
     agent.split(' ').any(|word| word.starts_with("grpc-"))
 }
 
-/// Returns once the connection is older than `max_age` and its client is known to handle GOAWAY. The check is repeated,
-/// because a proxy's connection carries calls of many clients, and a call from such a client may come later.
+/// Returns once the connection is older than `max_age` and has carried a call from a client that handles GOAWAY. Checks
+/// again after each further `max_age`, because a proxy may later send such a client's calls over the same connection.
 async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     loop {
         tokio::time::sleep(max_age).await;
@@ -122,8 +123,8 @@ async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     }
 }
 
-/// Completes if the client has not sent its first bytes within `HEADER_TIMEOUT`, and otherwise never. hyper has no
-/// timeout of its own for these bytes.
+/// Completes if the client has not sent its first bytes within `HEADER_TIMEOUT`. Never completes if the bytes arrived
+/// in time. hyper has no timeout of its own for a connection's first bytes.
 async fn silence(heard: &AtomicUsize) {
     tokio::time::sleep(HEADER_TIMEOUT).await;
     if heard.load(Ordering::Relaxed) >= PREFACE_BYTES {

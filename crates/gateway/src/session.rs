@@ -10,14 +10,17 @@
 //!              └──────────────► ended ◄───────────────────┘
 //! ```
 //!
-//! [`ledger`] keeps the unanswered frames, [`active_requests`] keeps the active subscriptions and participant, [`attach`]
-//! finds the leader and sends Hello, and [`relay`] forwards frames in both directions. While attaching, the gateway
-//! does not read from the client, which sees a pause. Frames are forwarded as raw bytes, in batches.
+//! - [`ledger`] keeps the unanswered frames.
+//! - [`active_requests`] keeps the requests that restore the session's subscriptions and participant.
+//! - [`attach`] finds the leader and sends Hello.
+//! - [`relay`] forwards frames in both directions, as raw bytes and in batches.
 //!
-//! After a failover, frames are resent unchanged, including their timeouts. A receive request that was waiting for
-//! items therefore starts its timeout again, and its reply may be late by the time already waited. Only the client sets
-//! `acknowledged`; the gateway never does. A bare acknowledgement or a ping that was in flight during a failover is not
-//! resent, because the next frame supersedes it.
+//! While the gateway connects to a leader, it does not read from the client. The client sees only a pause.
+//!
+//! After a failover, the gateway resends frames unchanged, including their timeouts. For example, a request that had
+//! already waited 10 s for queue items waits for its full timeout again, and may be answered 10 s late. The gateway
+//! never sets a frame's `acknowledged` field; only the client does. The gateway does not resend pings or frames that
+//! carry only an acknowledgement, because the client's next frame supersedes them.
 
 mod active_requests;
 mod attach;
@@ -60,10 +63,10 @@ pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
 /// Range of the random reconnect delay that clients get when the gateway shuts down.
 pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
-/// Opens the client's stream and serves it in a task of its own, owned by the gateway.
+/// Opens a session stream for the client, and spawns a task in `Core::sessions` to serve the stream.
 ///
-/// The response headers are sent at once, because some clients wait for them before they send Hello. Server streams, in
-/// contrast, hold their headers back.
+/// The gateway sends the response headers immediately, because some clients wait for the headers before they send
+/// Hello. For server streams, in contrast, the gateway delays the headers until a host has accepted the call.
 pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body) -> http::Response<Body> {
     if core.sessions.len() >= core.options.max_sessions {
         return wire::refused(&ApiError::overloaded(Duration::from_secs(1)).into());
@@ -87,7 +90,7 @@ struct Client {
 }
 
 impl Client {
-    /// Reads the next frames. Returns an empty run when the client has closed its side.
+    /// Reads the client's next frames. Returns an empty batch when the client has finished sending.
     async fn read(&mut self) -> Result<Run, End> {
         match wire::read(&mut self.body).await {
             Read::Data(bytes) => {
@@ -131,7 +134,8 @@ struct Session {
     room: String,
     /// The resume token from the latest `Welcome`, if any.
     resume_token: Option<Bytes>,
-    /// True after a failover. Frames have then been resent, so a host may answer a frame for the second time.
+    /// True once the session has failed over to another host. The gateway has resent frames to the new host, so a frame
+    /// may get a second reply.
     repeated: bool,
     ledger: Ledger,
     active_requests: ActiveRequests,

@@ -7,16 +7,18 @@
 //!                                 └────────────────────────────────────────────┘ host lost
 //! ```
 //!
-//! After a host failure, the gateway sends the same request to the next leader, with the last forwarded revision if the
-//! method supports that. The client sees only a pause: no element is repeated or skipped, because a revision is
-//! recorded when its element is forwarded. Other methods restart from the beginning. Every attempt uses the same stream
-//! id, so a queue consumer keeps its identity. The gateway also reports to the host when a consumer's client
-//! disconnects. The host cannot detect that itself, because its stream ends in the same way when the gateway stops.
+//! After a host failure, the gateway sends the same request to the next leader. If the method can resume, the gateway
+//! adds the revision of the last response that it forwarded. The client of a resumed stream sees only a pause, and no
+//! response is repeated or skipped. Methods that cannot resume restart from the beginning.
 //!
-//! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. Elements are
-//! forwarded as bytes, in batches, and only their revisions are decoded. For backpressure, the host is not read while
-//! the client's stream is full. On an idle stream the client gets empty batches, so that proxies do not close it. The
-//! gateway does not enforce the client's deadline.
+//! Every attempt carries the same stream id, so the new leader recognises a queue consumer. When a consumer
+//! disconnects, the gateway tells the host. The host cannot detect the disconnect itself, because a gateway shutdown
+//! ends the host's stream in the same way.
+//!
+//! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. The gateway
+//! forwards responses as bytes, in batches, and decodes only their revisions. For backpressure, the gateway does not
+//! read from the host while the client's stream is full. On an idle stream the gateway sends responses without events,
+//! so that proxies do not close the stream. The gateway does not enforce the client's deadline.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -48,12 +50,13 @@ use crate::wire::{self, Onward, Part, Read};
 
 /// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
-/// Path of the internal method that tells a host that a consumer's client has disconnected. Hosts of version 0.1.0
-/// answer UNIMPLEMENTED, and treat a crashed client like any other end of a stream.
+/// Path of the internal method by which the gateway tells a host that a queue consumer has disconnected. Hosts of
+/// version 0.1.0 answer UNIMPLEMENTED. Those hosts cannot tell a crashed consumer from any other end of the consumer's
+/// stream.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 
-/// Opens the client's stream and serves it in a task of its own, owned by the gateway.
+/// Opens a server stream for the client, and spawns a task in `Core::streams` to serve the stream.
 pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: &HeaderMap, body: Body) -> Reply {
     if core.streams.len() >= core.options.max_streams {
         return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
@@ -95,8 +98,9 @@ async fn serve(
     };
 }
 
-/// Serves the stream until it ends, and reopens it after each host failure. Sets `refuse` to `None` once a host has
-/// accepted the stream.
+/// Forwards a host's responses to the client until the stream ends. After each host failure, sends the request again.
+/// Once a host has accepted the request, drops the sender in `refuse`, which lets the gateway send the response
+/// headers.
 async fn drive<'a>(
     core: &'a Core,
     caller: &Caller,
@@ -124,8 +128,8 @@ async fn drive<'a>(
             Stopped::Ended(status) => return status,
             Stopped::Lost(lost) => {
                 tracing::debug!(path = method.path, failure = ?lost.failure, "stream lost its host");
-                // Restart the retry timeout only if the host delivered elements. Otherwise a host that accepts streams
-                // and drops them at once could cause endless retries.
+                // Restart the retry timeout only if the host sent at least one response. An unconditional restart would
+                // retry forever against a host that accepts each stream and immediately drops it.
                 if taken == Taken::Elements {
                     retry_loop = RetryLoop::after(core, asked.shard, STREAM_RETRY_TIMEOUT, host);
                 }
@@ -142,7 +146,7 @@ struct Opened {
     _guard: StreamGuard,
 }
 
-/// Records if a host delivered any elements before its stream stopped.
+/// Tells whether a host sent any responses before its stream stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Taken {
     Nothing,
@@ -194,7 +198,8 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Returns the request, adjusted to resume after the last forwarded revision.
+    /// Returns the request to send to the next host. If the method can resume, the request asks only for events after
+    /// the last revision that the client received.
     fn request_for_next_attempt(&self) -> Bytes {
         match self.method.resume {
             _ if self.revision == 0 => self.request.message.clone(),
@@ -206,7 +211,7 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Reports to the host that the client disconnected.
+    /// Tells the shard's leader that the queue consumer of this stream has disconnected.
     async fn report_disconnect(&self, caller: &Caller) {
         let StreamCall { core, onward, shard, request, .. } = self;
         let call = unary::Call { core, caller, path: REPORT_DISCONNECT, onward: (*onward).clone(), deadline: None };
@@ -215,7 +220,8 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Forwards elements until the stream stops, or until another host is known to lead the shard.
+    /// Forwards the host's responses to the client until the stream stops, or until the gateway learns that another
+    /// host leads the shard.
     async fn forward_elements(
         &mut self,
         mut opened: Opened,
@@ -260,8 +266,9 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Encodes a response without events that repeats the last revision that the client has. One message type works for
-    /// all streaming methods, because their responses use the same field numbers.
+    /// Encodes a keep-alive response: no events, and the last revision that the client has received.
+    /// `FollowMessagesResponse` can stand in for the response of every streaming method, because all use the same field
+    /// numbers.
     fn empty_batch(&self) -> Bytes {
         let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
         framed(&FollowMessagesResponse { revision: self.cursor(), body })
@@ -280,7 +287,7 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Records the last revision among the elements that are about to be forwarded.
+    /// Updates `self.revision` from the responses in `run`, which are about to be forwarded to the client.
     fn note(&mut self, run: &Run) -> Result<(), Status> {
         for message in run.messages() {
             let revision = peek_revision(run.payload(message)).map_err(|error| {
@@ -295,8 +302,8 @@ impl<'a> StreamCall<'a> {
     }
 }
 
-/// Classifies the end of a host's stream. OK ends the client's stream; an error or a missing status goes to the retry
-/// logic.
+/// Decides what happens after a host's stream has ended. With status OK, the client's stream also ends. With an error
+/// or without a status, the retry loop decides whether to reopen the stream.
 fn ended(status: Option<Status>) -> Stopped {
     match status {
         Some(status) if status.code() == Code::Ok => Stopped::Ended(status),
@@ -304,7 +311,8 @@ fn ended(status: Option<Status>) -> Stopped {
     }
 }
 
-/// A request that is retained, within the memory budget, for the lifetime of its stream.
+/// The request of a server stream, kept for resending until the stream ends. Its size counts towards the gateway's
+/// memory budget.
 struct Request {
     /// A copy of the request, so that the receive buffer can be freed.
     message: Bytes,

@@ -29,8 +29,8 @@ use crate::wire::{self, Onward, Read};
 
 /// Retry timeout for a call without a deadline. Longer than any election takes.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a response that is buffered in memory. Hosts keep responses within the 4 MiB that gRPC clients
-/// accept by default.
+/// Maximum size of a host's response that the gateway buffers. The limit is only a safeguard: hosts keep responses
+/// within 4 MiB, the default limit of gRPC clients.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
 
 /// A unary call that is being forwarded.
@@ -71,7 +71,8 @@ impl<'a> Call<'a> {
         Call { core, caller, path, onward: caller.onward(headers), deadline }
     }
 
-    /// Forwards to the room's shard. `request` is one framed message; `method` says whether it may be sent again.
+    /// Forwards a request to the shard of the room that the request names. `request` is one message with its gRPC
+    /// prefix. `method` describes the fields that determine whether a retry is safe.
     pub async fn forward_to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
         let message = first_message_payload(&request)?;
         let resource = peek_field_1(message).map_err(ApiError::from)?.unwrap_or_default();
@@ -255,8 +256,9 @@ fn late(repeat: Repeat) -> Status {
     }
 }
 
-/// Disables the client's automatic gRPC retry if it could apply a write twice. A typical retry policy repeats every
-/// UNAVAILABLE call, which is safe only with a request id.
+/// Marks `status` so that the client's gRPC library does not retry the call, if a retry could apply a write twice. A
+/// typical gRPC retry policy repeats every UNAVAILABLE call. Repeating a write is safe only if the write has a request
+/// id.
 fn disable_unsafe_retry(status: Status, repeat: Repeat) -> Status {
     let may_have_happened =
         matches!(reason_of(&status), None | Some(ErrorReason::OutcomeUnknown | ErrorReason::Internal));
@@ -278,8 +280,8 @@ fn is_bool_field_true(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(_, value)| value != [0])
 }
 
-/// Returns the encoded last occurrence of a field, which wins in protobuf. Returns `None` if it is absent or the
-/// message is malformed.
+/// Returns the encoded value of `field` in a protobuf message. If the field occurs several times, the last value
+/// counts, as protobuf specifies. Returns `None` if the field is absent or the message is malformed.
 fn last(mut message: &[u8], field: u32) -> Option<(WireType, &[u8])> {
     let mut found = None;
     while !message.is_empty() {

@@ -1,11 +1,13 @@
-//! Tests that input which crashed yrs, or which Yjs and yrs interpret differently, is rejected with the right error.
+//! Tests that hostile updates are rejected with the right error. Some of these updates crashed yrs, and others mean
+//! different things to Yjs and yrs.
 
 use conclave_document::{UpdateError, admit, validate};
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{AddedClocks, RequiredClock, UpdateClocks, YjsClient};
 use proptest::prelude::*;
 
-/// One client, clock 0, one block in the root type `t`, without deletions.
+/// Encodes an update that has one block and no deletions. The block belongs to Yjs client 1, starts at clock 0, and
+/// goes into the root type `t`.
 fn one_block(info: u8, content: &[u8]) -> Vec<u8> {
     [&[1, 1, 1, 0, info, 1, 1, b't'], content, &[0]].concat()
 }
@@ -62,7 +64,7 @@ fn declared_counts_larger_than_the_input_are_rejected() {
 
 #[test]
 fn huge_collected_range_is_admitted_up_to_the_clock_limit() {
-    // A block of a few bytes that claims 2^31 garbage-collected clocks, one more than the limit.
+    // A few bytes encode a block of 2^31 garbage-collected elements. The limit for a Yjs clock is 2^31 - 1.
     let beyond = [0x80, 0x80, 0x80, 0x80, 0x08];
     assert_eq!(admit(&[&[1, 1, 1, 0, 0], &beyond[..], &[0]].concat()), Err(UpdateError::Clock { limit: 0x7fff_ffff }));
     let most = [0xff, 0xff, 0xff, 0xff, 0x07];
@@ -163,7 +165,8 @@ fn update_with_cyclic_dependencies_is_rejected() {
 
 #[test]
 fn required_clocks_are_reported_per_client() {
-    // Client 5 adds clocks 7..9 between the elements 2:3 and 4:9, and deletes ranges of clients 5, 6 and 4.
+    // Yjs client 5 inserts two letters (clocks 7..9) between the elements 2:3 and 4:9, written as client:clock. The
+    // update also deletes elements of clients 5, 6 and 4.
     let update = [&[1, 1, 5, 7, 0xc4, 2, 3, 4, 9, 2, b'h', b'i'][..], &[3, 6, 2, 0, 2, 5, 1, 5, 1, 3, 8, 4, 1, 2, 1]];
     let expected = UpdateClocks {
         added: vec![AddedClocks { client: YjsClient(5), from: 7, to: 9 }],

@@ -75,7 +75,8 @@ fn invalid_text_edit_is_rejected_with_its_index() {
     assert_eq!(document.json(), json!({"text": "a🌍b", "map": {"a": 1}}));
 }
 
-/// Returns the text `a`, an embedded picture, `🌍b`. Positions: `a` is 0, the picture 1, 🌍 2 and 3, `b` 4.
+/// Returns a document whose text is `a`, an embedded picture, and `🌍b`. In UTF-16 units, `a` is at position 0, the
+/// picture at 1, 🌍 at 2 and 3, and `b` at 4.
 fn text_with_picture() -> TestDocument {
     let doc = Doc::new();
     {
@@ -183,8 +184,8 @@ fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
     );
 }
 
-/// Each step is a separate patch. Yjs stores nothing for an empty root type, so a step must work even though the empty
-/// root value of an earlier step was not saved.
+/// Each step is a separate JSON patch. The first step adds `/board` as `{}`, and Yjs stores nothing for an empty root
+/// type. The later steps must still be able to use `/board`.
 #[test]
 fn a_document_is_built_step_by_step_from_empty_values() {
     let mut document = TestDocument::default();
@@ -328,8 +329,8 @@ fn patch_over_the_size_depth_or_array_limit_is_rejected() {
     assert_eq!(document.patch(&long).unwrap_err().to_string(), format!("operations[0].value: {rule}"));
 }
 
-/// Copies a text with a large embedded picture. If embeds were not counted, a thousand copies would use gigabytes
-/// before the update's size could be checked.
+/// The patch copies a text with a large embedded picture. The size limit must count the picture while the patch is
+/// applied. If only the finished update were checked, a thousand copies would first use gigabytes of memory.
 #[test]
 fn copied_embeds_count_towards_the_patch_size_limit() {
     let doc = Doc::new();
@@ -348,7 +349,8 @@ fn copied_embeds_count_towards_the_patch_size_limit() {
     assert_eq!(document.patch(&copies(10)), Err(ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 }));
 }
 
-/// Each operation scans the document from the beginning to find its position.
+/// Each patch operation scans the document from the beginning to find its position. To bound that work, the limit on
+/// operations per patch is lower for a large document.
 #[test]
 fn large_document_allows_fewer_operations_per_change() {
     let mut document = TestDocument::default();
@@ -405,8 +407,8 @@ proptest! {
     #[test]
     fn each_patch_operation_matches_the_json_patch_library(start in value(), steps in proptest::collection::vec(step(), 1..12)) {
         let mut document = TestDocument::default();
-        // The extra key `keep` prevents the root type `r` from becoming empty. An empty root type would no longer be
-        // recognisable as a map.
+        // The extra key `keep` prevents the root map `r` from becoming empty. Yjs stores nothing for an empty root, so
+        // the document would forget that `r` is a map.
         let mut plain = json!({"r": {"keep": 1, "a": start}});
         document.patch(&json!([{"op": "add", "path": "/r", "value": plain["r"]}])).unwrap();
         for step in steps {
@@ -414,7 +416,8 @@ proptest! {
             let before = plain.clone();
             let expected = json_patch::patch(&mut plain, &patch);
             if expected.is_err() {
-                // `json_patch` does not restore the source of a move whose destination is invalid.
+                // Undo the failed operation by hand: when a `move` has an invalid destination, `json_patch` still
+                // removes the source value.
                 plain = before;
             }
             let done = document.patch(&json!([step]));
@@ -429,8 +432,8 @@ proptest! {
         let whole = [vec![json!({"op": "add", "path": "/r", "value": start})], steps].concat();
         let patch: json_patch::Patch = serde_json::from_value(json!(whole)).unwrap();
         let mut plain = json!({});
-        // Use the variant without rollback, because the rollback panics after some moves. Only successful results are
-        // compared.
+        // `json_patch::patch` undoes a failed patch, and panics when it undoes certain `move` operations.
+        // `patch_unsafe` does not undo, so the test compares the documents only if the patch succeeded.
         let expected = json_patch::patch_unsafe(&mut plain, &patch);
         let mut document = TestDocument::default();
         let done = document.patch(&json!(whole));

@@ -6,7 +6,8 @@ use conclave_types::{Clocks, YjsClient};
 
 use crate::nesting::{number, on_a_small_stack};
 
-/// Appends a section in which `client` inserts a letter after the previous client's letter.
+/// Appends the blocks of Yjs client `client` to an update. The client inserts one letter after the letter of client
+/// `client - 1`.
 pub fn section(client: u64, update: &mut Vec<u8>) {
     update.push(1);
     number(client, update);
@@ -27,8 +28,9 @@ fn one(client: u64) -> Bytes {
     Bytes::from(update)
 }
 
-/// Each client depends on the next lower client. yrs starts with the highest client, so it defers all blocks until it
-/// reaches the lowest. It then recurses once for each client that has no blocks left.
+/// Each Yjs client's block depends on the block of the client with the next lower id. yrs starts with the highest id,
+/// and has to postpone every block until it reaches the lowest id. yrs then recurses once for each client whose blocks
+/// are used up, which could overflow the stack.
 #[test]
 fn long_dependency_chain_of_clients_does_not_overflow_the_stack() {
     const CLIENTS: u64 = 10_000;

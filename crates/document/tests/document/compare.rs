@@ -1,4 +1,5 @@
-//! Tests that the comparison of two states turns one into the other and contains only real differences.
+//! Tests `compare`, which lists the differences between two states of a document. Applying the differences to the old
+//! state must give the new state. Unchanged content must not be listed.
 
 use bytes::Bytes;
 use conclave_document::compare::{Comparison, TextChange};

@@ -61,8 +61,9 @@ proptest! {
         prop_assert_eq!(shown(&copy), shown(&authors[0]));
     }
 
-    /// A client that disconnected after `left` updates reconnects. It gets the part of the compacted snapshot that it
-    /// is missing, and then the later updates that it is missing.
+    /// A client reconnects after it has received the first `left` updates. The server has meanwhile compacted the first
+    /// `cut` updates into one. The client receives a diff against the compacted document, and then each later update
+    /// that the client lacks.
     #[test]
     fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..80, cut in 0_usize..80) {
         let (server, authors) = session(seed, gc_mode, 80);
@@ -82,8 +83,8 @@ proptest! {
         prop_assert_eq!(shown(&old), shown(&authors[0]));
     }
 
-    /// While a replica is the only client that has edited a text, it encodes its updates without yrs. Checks that yrs
-    /// reads the expected text from these updates.
+    /// A `Replica` that is the only writer of a text encodes its updates itself, without yrs. Checks that yrs reads the
+    /// expected text from those updates.
     #[test]
     fn updates_encoded_by_a_sole_writer_give_the_expected_text(seed in any::<u64>(), steps in 1_usize..400) {
         let mut random = Random::new(seed);
@@ -109,7 +110,7 @@ proptest! {
             other.apply(update).expect("applies");
         }
         prop_assert_eq!(&other.text("text"), &text);
-        // The replica keeps working after another client has edited the document.
+        // Check that `replica` can still apply and make edits after a second client has edited the document.
         let elsewhere = other.insert("text", 0, "other ").expect("inserts");
         replica.apply(&elsewhere).expect("applies");
         other.apply(&replica.insert("text", 6, "own ").expect("inserts")).expect("applies");

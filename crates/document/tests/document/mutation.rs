@@ -1,4 +1,4 @@
-//! Tests that a corrupted update which passes admission can be applied safely.
+//! Tests that a corrupted update can be applied safely if it passes the server's validation (`admit`).
 
 use std::panic::catch_unwind;
 
@@ -58,8 +58,9 @@ proptest! {
                     prop_assert!(!replica.has_pending());
                     prop_assert_eq!(replica.clocks(), known);
                 }
-                // The corrupted update may name a right neighbour that is really to the left of the element. The update
-                // alone does not reveal this. Compaction detects it and fails, so the old snapshot is kept.
+                // The corrupted update may name a right neighbour that really lies to the left of the new element.
+                // Validation sees only the update, and cannot detect the wrong order. Compaction detects the wrong
+                // order and fails, so the server keeps the document as it was.
                 Err(CompactionError::Different) => {}
                 Err(error) => prop_assert!(false, "seed {seed}: {error:?} of {tampered:?} made of {valid:?}"),
             }

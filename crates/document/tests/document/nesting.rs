@@ -56,15 +56,15 @@ pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
 #[test]
 fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
     on_a_small_stack(|| {
-        // The JSON is two levels deeper than the limit. The root type adds one level, and the deepest allowed parent
-        // can still contain one more type.
+        // The JSON is two levels deeper than `MAX_NESTED_TYPES`. The root type adds one level. A type at the maximum
+        // depth may still have a child, which adds the second level.
         const DEEPEST: usize = MAX_NESTED_TYPES + 2;
         let tail: Vec<Bytes> = (0..100_000).map(|clock| nested(clock, 1)).collect();
         let clocks = Clocks::from([(CLIENT, 100_000)]);
         assert_eq!(depth(None, &tail), DEEPEST);
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), DEEPEST);
-        // Deleting the nested types repairs the document.
+        // After an update deletes all nested types, the document compacts to an empty array.
         let base = compact(Some(&base), &[update_deleting_all_clocks(100_000)], &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
         assert!(base.len() < 100, "{} bytes", base.len());
@@ -104,7 +104,8 @@ fn a_thread_of_300_replies_is_read_edited_and_deleted_on_a_small_stack() {
     });
 }
 
-/// A type inherits its neighbours' depth, so many sibling types do not count as deep nesting.
+/// The update places each array after the previous array. An array placed next to another has the same depth as that
+/// neighbour, so 5,000 siblings must not count as deep nesting.
 #[test]
 fn many_sibling_types_do_not_exceed_the_nesting_limit() {
     let mut update = vec![1];

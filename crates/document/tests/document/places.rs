@@ -1,13 +1,14 @@
-//! Tests updates that claim impossible positions for their elements, such as between neighbours in different shared
-//! types. Without correction, yrs would link such an element into both types, and read freed memory once one of them is
-//! garbage-collected.
+//! Tests updates that claim an impossible position for an element, such as between two neighbours in different shared
+//! types. Conclave must correct the position before yrs applies the update. Left alone, yrs would link the element into
+//! both types, and would read freed memory after one type is garbage-collected.
 
 use bytes::Bytes;
 use conclave_document::{Replica, admit, compact, to_json};
 use conclave_types::{Clocks, YjsClient};
 use serde_json::json;
 
-/// Content kinds and position flags of a block's info byte.
+/// Values for the first ("info") byte of an encoded Yjs block: three kinds of content, then three flags that say how
+/// the block's position is given.
 const TEXT: u8 = 4;
 const TYPE: u8 = 7;
 const VALUES: u8 = 8;
@@ -26,7 +27,8 @@ fn deleting(clock: u8, len: u8) -> Bytes {
     Bytes::from(vec![0, 1, 1, 1, clock, len])
 }
 
-/// Returns the document's JSON, and asserts that compacting once or twice does not change it.
+/// Returns the JSON of the document that the updates in `tail` build. Asserts that compaction does not change the JSON,
+/// and that a second compaction gives the same bytes.
 fn shown(tail: &[Bytes], clocks: u64) -> serde_json::Value {
     tail.iter().for_each(|update| drop(admit(update).expect("admitted")));
     let shown = to_json(None, tail).expect("shows");
@@ -37,7 +39,8 @@ fn shown(tail: &[Bytes], clocks: u64) -> serde_json::Value {
     shown
 }
 
-/// Encodes a map (clock 0) inside a list. The map has a list item (clock 1) and a keyed entry (clock 2).
+/// Encodes a map (clock 0) inside a list. The map holds a normal entry with a key (clock 2), but also an element
+/// without a key (clock 1), as if the map were a list.
 fn map() -> Bytes {
     let map = [TYPE, 1, 1, b'l', MAP];
     let element = [TEXT, 0, 1, 0, 1, b'e'];
@@ -50,8 +53,8 @@ fn element_between_a_list_item_and_a_map_entry_joins_the_list() {
     let between = adding(3, &[&[TEXT | BEHIND | BEFORE, 1, 1, 1, 2, 1, b'x']]);
     let mut tail = vec![map(), between];
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": "v" }] }));
-    // Delete the map. Regression: yrs had detached the old value from its key, so that value was not deleted with the
-    // map.
+    // Delete the map. Regression test: the misplaced element used to make yrs detach the value "v" from its key, so
+    // deleting the map did not delete "v".
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 4), json!({ "l": [] }));
     tail.push(adding(4, &[&[TEXT | BEHIND, 1, 2, 1, b'y']]));
@@ -66,7 +69,7 @@ fn element_with_neighbours_in_two_types_belongs_to_the_left_type() {
     let tail = [adding(0, &arrays), adding(2, &elements), adding(4, &[&between]), deleting(1, 1)];
     assert_eq!(shown(&tail[..3], 5), json!({ "l": [[true, null], [false]] }));
     assert_eq!(shown(&tail, 5), json!({ "l": [[true, null]] }));
-    // The result is the same if the right neighbour was garbage-collected before the element arrived.
+    // The JSON is the same if the new element arrives only after its right neighbour was garbage-collected.
     let clocks = Clocks::from([(YjsClient(1), 4)]);
     let base = compact(None, &[&tail[..2], &tail[3..]].concat(), &clocks).expect("compacts");
     assert_eq!(to_json(Some(&base), &tail[2..3]), Ok(json!({ "l": [[true, null]] })));
@@ -89,13 +92,14 @@ fn last_of_several_elements_under_one_key_wins() {
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": null }] }));
     tail.push(adding(4, &[&beside]));
     shown(&tail, 5);
-    // Delete the map. Regression: yrs deleted only the key's last value with it, and the earlier values were left
-    // without a parent.
+    // Delete the map. Regression test: yrs used to delete only the last value of the key, and left the key's earlier
+    // values without a parent.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 5), json!({ "l": [] }));
 }
 
-/// The second update needs a correction, and also repeats an element that the document already has.
+/// The second update puts two values under one map key, so Conclave rewrites the update before applying it. The second
+/// update also repeats the letter "a" that the first update inserted.
 #[test]
 fn corrected_update_keeps_the_known_elements_that_it_repeats() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
@@ -109,8 +113,8 @@ fn corrected_update_keeps_the_known_elements_that_it_repeats() {
     assert_eq!(to_json(Some(&base), &[]), Ok(json!({ "t": "a", "m": { "k": false } })));
 }
 
-/// The block starts at clocks that the document already has, but claims a different parent. The server rejects such an
-/// update, but a client may still receive one.
+/// The new block reuses ids of elements that the document already has, but names a different parent. The server rejects
+/// an update with this conflict, but a client may still receive one.
 #[test]
 fn block_overlapping_known_elements_continues_after_them() {
     let mut replica = Replica::new(YjsClient(9));
@@ -119,7 +123,7 @@ fn block_overlapping_known_elements_continues_after_them() {
     replica.apply(&adding(1, &[&elsewhere])).expect("applies");
     let all = replica.diff(&Clocks::new()).expect("encodes");
     assert_eq!(replica.clocks(), Clocks::from([(YjsClient(1), 4)]));
-    // The key's value is now the last element that was appended after the old value.
+    // Only the letter "g" has a new id. It follows the old value "v" of the key `k`, and so becomes the key's value.
     assert_eq!(to_json(Some(&all), &[]), Ok(json!({ "l": [{ "k": "g" }] })));
 }
 

@@ -33,7 +33,8 @@ fn reads(updates: &[Bytes]) -> String {
         }
     }
     let mut json = to_json(None, updates).unwrap();
-    // Ignore empty root types: a document may or may not list them, and their kind is unknown.
+    // Ignore empty root types. Yjs stores nothing for them, so two equal documents may differ in whether they list an
+    // empty root, and as which type.
     let is_nothing = |value: &serde_json::Value| ["\"\"", "[]", "{}"].contains(&value.to_string().as_str());
     json.as_object_mut().unwrap().retain(|_, value| !is_nothing(value));
     format!("{json} {pieces:?}")
@@ -94,7 +95,8 @@ fn restore_does_not_touch_unchanged_text() {
     assert_eq!(to_json(None, &log).unwrap()["text"], format!("{paragraphs}And I go on."));
 }
 
-/// Undo works by Yjs id, so unchanged characters must keep their ids even if the surrounding word changed.
+/// An editor's undo refers to characters by their Yjs ids. A restore must therefore keep the ids of unchanged
+/// characters, even inside a word that has changed.
 #[test]
 fn restore_keeps_the_ids_of_unchanged_characters() {
     let mut ada = Replica::new(YjsClient(1));

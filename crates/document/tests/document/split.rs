@@ -12,7 +12,8 @@ use crate::convergence::{clocks_of, deleted, gc_mode, shown};
 use crate::mutation::mutate;
 use crate::nesting::number;
 
-/// A part size that is larger than every indivisible element in the test sessions.
+/// A small size limit for the parts of a split update. Every element that the tests generate and that cannot be split
+/// fits within this limit.
 const SMALL_PART_BYTES: usize = 100;
 
 /// Splits `whole`, applies the parts after `log`, and asserts that the result equals applying `whole`.
@@ -66,7 +67,8 @@ fn large_session(seed: u64, gc_mode: GcMode) -> (Server, Vec<Author>) {
 fn paste(author: &Author, random: &mut Random) -> Bytes {
     let mut txn = author.doc.transact_mut();
     let times = 1 + random.below(300);
-    // This text has only surrogate pairs, so an even position never splits a character.
+    // Every character in the text "emoji" takes two UTF-16 units, so an edit at an even position never splits a
+    // character.
     let emoji = txn.get_or_insert_text("emoji");
     let len = emoji.len(&txn) / 2;
     emoji.insert(&mut txn, random.below(len + 1) * 2, &"🙂𝄞".repeat(times as usize));
@@ -123,8 +125,8 @@ proptest! {
         check(&server.log[..left], &whole, max);
     }
 
-    /// A client edits the document after it has received only the first parts of a split update. Its edits may fall
-    /// between two pieces of a block that was split.
+    /// A client edits the document after receiving only the first parts of a split update. The client may insert in the
+    /// middle of a Yjs block whose second half has not arrived yet.
     #[test]
     fn edits_made_between_two_parts_converge_with_the_unsplit_update(
         seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
@@ -148,7 +150,8 @@ proptest! {
         }
     }
 
-    /// An editor without garbage collection sends deleted content. Removing that content must not change the document.
+    /// An editor with garbage collection turned off includes deleted content in its updates. Stripping the deleted
+    /// content from an update must not change the resulting document.
     #[test]
     fn collecting_deleted_content_before_sending_keeps_the_document_equal(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
         let (_, authors) = large_session(seed, GcMode::KeepsSubdocuments);
@@ -247,7 +250,7 @@ fn an_update_that_fits_is_not_copied() {
 
 #[test]
 fn a_block_is_cut_as_yjs_cuts_it() {
-    // The text's neighbours are the elements 7:0 and 9:0 of two other clients.
+    // The update inserts a text between the first element of Yjs client 7 and the first element of Yjs client 9.
     let text = Bytes::from([&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 9][..], "a𝄞𝄞".as_bytes(), &[0]].concat());
     let first = [&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 5], "a𝄞".as_bytes(), &[0]].concat();
     let second = [&[1, 1, 1, 3, 0xc4, 1, 2, 9, 0, 4], "𝄞".as_bytes(), &[0]].concat();
@@ -298,7 +301,8 @@ fn deletions_come_last_and_are_cut_by_range() {
 
 #[test]
 fn split_orders_each_client_after_its_dependencies() {
-    // Encode the highest client first, as Yjs does. Each client's letter follows the letter of the next lower client.
+    // Build one update in which each Yjs client inserts a letter after the letter of the client with the next lower id.
+    // Encode the clients in descending order of id, as Yjs does.
     const CLIENTS: u64 = 25_000;
     let mut all = Vec::new();
     number(CLIENTS, &mut all);
@@ -306,7 +310,7 @@ fn split_orders_each_client_after_its_dependencies() {
     all.push(0);
     let all = Bytes::from(all);
     assert_eq!(validate(&all), Err(UpdateError::TooManyClients { limit: MAX_UPDATE_CLIENTS }));
-    // The update exceeds the client limit but not the size limit.
+    // The update has too many Yjs clients, but its size in bytes is within the limit.
     assert!(all.len() < MAX_UPDATE_BYTES);
     for max in [MAX_UPDATE_BYTES, 10_000] {
         let mut server = Server::default();
@@ -372,7 +376,8 @@ fn concurrent_insert_at_a_split_point_keeps_its_position() {
     }
 }
 
-/// Without garbage collection, a key's overwritten values merge into one block.
+/// With garbage collection turned off, yrs encodes all overwritten values of a map key as one block. The test splits
+/// the update inside that block.
 #[test]
 fn splitting_overwritten_map_values_keeps_the_last_value() {
     let author = Author::new(1, GcMode::KeepsSubdocuments);
@@ -388,7 +393,8 @@ fn splitting_overwritten_map_values_keeps_the_last_value() {
     assert_eq!(to_json(None, &parts).expect("shows")["map"]["key"], 99);
 }
 
-/// Each deleted range takes at least two bytes in the message, and ten times as much memory.
+/// The limit on the number of elements bounds memory use. A deleted range can take as little as two bytes when encoded,
+/// but ten times as much when decoded.
 #[test]
 fn message_over_the_element_limit_is_rejected() {
     let deleting = |ranges: u64| {

@@ -1,7 +1,8 @@
-//! Fuzzes one editor's connection to one document, with editor messages and room frames in any order.
+//! Fuzzes one editor's connection to one document. Messages from the editor and frames from a fake room arrive in any
+//! order.
 //!
 //! An input is a script: the first part sets the options for opening the document, and each further part is a step. The
-//! fake room follows the protocol (it answers durable frames in order), while the editor may send anything.
+//! editor may send anything. The fake room follows the protocol, and answers write requests in order.
 
 mod room;
 
@@ -30,13 +31,14 @@ impl Editors {
     }
 }
 
-/// Number of step kinds. The first byte of a part selects the kind.
+/// Number of kinds of step in a fuzz script. The first byte of each step selects the kind.
 const STEPS: usize = 19;
 /// Names of the room and the document that the editor opens.
 const ROOM: &str = "rooms/r";
 const NAME: &str = "d";
-/// Maximum number of replies at the end of a script; a connection that needs more is considered to loop forever. A
-/// script step causes only a few requests, or up to [`MAX_BURST`] if the step is a burst.
+/// Maximum number of requests that the fake room answers after the script has ended. A connection that sends more
+/// requests is considered to loop forever. A normal script step causes only a few requests, and a burst step at most
+/// [`MAX_BURST`].
 const MAX_ANSWERS: usize = 100_000;
 const MAX_BURST: usize = 2_000;
 
@@ -84,8 +86,8 @@ struct Play {
     editor: Editor,
     room: Room,
     closed: bool,
-    /// Number of sent messages that Hocuspocus counts as changes: sync step 1 and updates. `durable` and `refused`
-    /// count how many of them were reported as durable and as rejected.
+    /// Number of update and sync step 1 messages that the editor has sent. Hocuspocus counts both kinds as changes.
+    /// `durable` and `refused` count the replies that report a change as stored and as rejected.
     sent: u64,
     durable: u64,
     refused: u64,
@@ -163,7 +165,8 @@ impl Play {
         }
     }
 
-    /// Passes on a message from the editor, unless the connection is closed or applies backpressure.
+    /// Delivers a message from the editor to the connection under test. Drops the message if the connection is closed
+    /// or is not ready for more input.
     fn hear(&mut self, message: Message<'_>) {
         if self.closed || !self.editor.is_ready() {
             return;
@@ -190,7 +193,8 @@ impl Play {
         answer.into_iter().for_each(|frame| self.take(frame));
     }
 
-    /// Sends the `Live` frame, but only if the document has been subscribed to.
+    /// Makes the fake room send `Live`, the frame that says that a subscription has caught up. Does nothing unless the
+    /// session has subscribed to the document.
     fn live(&mut self, vector: &[u8]) {
         if self.room.is_open {
             let live = Live { revision: 1, state_vector: Bytes::copy_from_slice(vector) };
@@ -204,8 +208,8 @@ impl Play {
         self.take(ServerFrame { subscription: 1, body, ..Default::default() });
     }
 
-    /// Delivers arbitrary bytes as a frame from the room, if they decode. Clears `reply_to`, so that the frame never
-    /// answers a request.
+    /// Decodes arbitrary bytes as a frame from the room, and delivers the frame if decoding succeeds. Clears
+    /// `reply_to`, so that the frame never answers a request.
     fn raw(&mut self, bytes: &[u8]) {
         if let Ok(frame) = ServerFrame::decode(bytes)
             && !matches!(frame.body, Some(Response::Live(_)))
@@ -240,8 +244,9 @@ impl Play {
         assert!(self.durable <= self.sent, "{} of {} messages are durable", self.durable, self.sent);
     }
 
-    /// Answers all open requests of the editor and of the room. Then checks that each change from the editor was
-    /// reported as durable or as rejected. A change may be reported as both: first rejected, later durable.
+    /// Answers all open requests of the editor and of the room. Then checks that the editor was told, for each of its
+    /// changes, that the change was stored or rejected. A change may be reported twice: first as rejected, and later as
+    /// stored.
     fn answer_until_idle(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);

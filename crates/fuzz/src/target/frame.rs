@@ -101,8 +101,8 @@ fn check_server_frame_parsing(frame: &[u8]) -> bool {
     true
 }
 
-/// Checks that a parsable client frame stays parsable after the changes that the gateway makes before it resends a
-/// frame, such as removing the sequence number.
+/// The gateway rewrites a client frame before resending it, for example by removing the sequence number. Checks that a
+/// valid frame still parses after each kind of rewrite.
 fn check_rewritten_frame(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");

@@ -8,7 +8,7 @@ use conclave_document::{
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{Clocks, Fit, UpdateClocks, YjsClient};
 
-/// The server's state of a document: its updates and its clocks.
+/// A document as the server stores it: the accepted updates and the state vector.
 #[derive(Debug, Clone, Default)]
 pub struct Held {
     pub log: Vec<Bytes>,
@@ -25,9 +25,9 @@ impl Held {
         self.log.push(update);
     }
 
-    /// Checks every operation on the document. Returns an error in two cases:
+    /// Checks that every document operation works, and returns the compacted document. Returns an error in two cases:
     /// - The document is unreadable, because its updates together nest types too deeply or make yrs panic.
-    /// - The document is readable but is not compacted, because compaction would change the order of its elements.
+    /// - The document is readable, but compaction was abandoned because it would reorder the document's elements.
     pub fn check(&self) -> Result<Bytes, CompactionError> {
         let base = match compact(None, &self.log, &self.clocks) {
             Ok(base) => base,
@@ -55,7 +55,8 @@ impl Held {
         Ok(base)
     }
 
-    /// Checks that the document, encoded as one update, passes the server's update check and has the same state vector.
+    /// Checks `whole`, which is the entire document encoded as one update. The update must pass the server's validation
+    /// and must give the state vector `self.clocks`.
     fn check_encoded(&self, whole: &[u8]) {
         let clocks = if whole.len() > MAX_UPDATE_BYTES { return } else { admit(whole) };
         let clocks = clocks.unwrap_or_else(|error| panic!("what was encoded is not admitted: {error}"));
@@ -81,7 +82,8 @@ impl Held {
         }
     }
 
-    /// Checks that a client can apply the whole document, unless its types are nested too deeply for a replica.
+    /// Checks that a client can apply the compacted document `base`. The only allowed error is that shared types are
+    /// nested too deeply.
     fn check_client_applies_whole_document(&self, base: &[u8]) {
         let mut taken = Replica::new(YjsClient(u64::from(u32::MAX)));
         match taken.apply(base) {
@@ -93,8 +95,9 @@ impl Held {
         }
     }
 
-    /// Checks the document of a client that applies the updates one by one. Skips the check if the client cannot apply
-    /// an update. That can happen because the client keeps deleted content that the server has garbage-collected.
+    /// Applies the updates one by one to a client's copy of the document, and checks the copy. Skips the check if an
+    /// update fails on the client. A failure is possible because the client still holds deleted content that the server
+    /// has garbage-collected.
     fn check_client_applies_updates_one_by_one(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
@@ -129,8 +132,8 @@ impl Held {
         }
         assert_eq!(sent.clocks, self.clocks, "the parts have other clocks");
         match compact(None, &sent.log, &sent.clocks) {
-            // `Different` is allowed: applying the parts one by one may order elements differently than applying the
-            // unsplit update.
+            // Compaction may fail with `Different`, which means that the compacted document would read differently. The
+            // failure is allowed here, because the parts may order elements differently than the unsplit update does.
             Ok(_) | Err(CompactionError::Different) => {}
             Err(error) => panic!("the parts make no document: {error}"),
         }

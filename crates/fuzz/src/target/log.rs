@@ -25,8 +25,8 @@ impl Target for Entries {
     fn make(&self, random: &mut Random) -> Input {
         let mut commands: Vec<Command> = Vec::new();
         for _ in 0..random.below(5) {
-            // Sometimes repeat the previous command, to exercise the shorter encoding of fields that equal those of the
-            // previous command.
+            // Sometimes repeat the previous command. A log entry has a shorter encoding for fields that repeat, and
+            // this exercises it.
             let command = match commands.last() {
                 Some(last) if random.once_in(3) => last.clone(),
                 _ => Command { origin: origin(random), operation: operation(random) },

@@ -75,8 +75,8 @@ fn messages(dialect: &Dialect) -> Vec<Bytes> {
     ];
     messages.extend(dialect.stateless("grüße"));
     messages.extend(dialect.close("bye"));
-    // Hand-encode the messages that Conclave has no encoder for, such as a token with a version, an awareness query and
-    // a ping.
+    // Conclave has no encoder for some messages, such as a ping, an awareness query, or a token followed by a version
+    // number. Write their bytes by hand.
     let name: &[u8] = if *dialect == Dialect::YWebsocket {
         &[]
     } else {
@@ -113,7 +113,8 @@ fn check_round_trip(dialect: &Dialect, message: Message<'_>) {
     assert_eq!(read, Ok(message), "another message");
 }
 
-/// Feeds in awareness updates from several editors, then checks that no state remains after they leave.
+/// Applies awareness updates from several editors. Then checks that no awareness state remains after all editors have
+/// left.
 fn remember(parts: &[Bytes]) {
     let (mut heard, mut shown) = (RemoteStates::default(), LocalStates::default());
     for (source, part) in (0..SOURCES).cycle().zip(parts) {
@@ -130,8 +131,8 @@ fn remember(parts: &[Bytes]) {
     assert_eq!(awareness::decode(&heard.all()), Ok(vec![]), "somebody stays who has gone");
 }
 
-/// True if the awareness update decodes. An update with too many entries also passes, up to a bound, because it may
-/// combine the entries of several editors.
+/// True if the awareness update decodes. Also true if its only fault is too many entries, because the update may
+/// combine the entries of several editors. The number of entries must still be within the sum of the editors' limits.
 fn is_decodable_awareness(update: &[u8]) -> bool {
     match awareness::decode(update) {
         Ok(_) => true,

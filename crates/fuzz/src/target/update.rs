@@ -13,11 +13,11 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// Size up to which the server's check applies an update as a trial. An accepted update of at most this size must
-/// therefore give a readable document.
+/// The server validates an update of up to this size by applying it as a trial. If an update of this size passes
+/// validation, the resulting document must be readable.
 const REHEARSED_BYTES: usize = 4 << 10;
-/// Limits for the document that is generated to hold an update's dependencies: arrays per client, and number of
-/// clients.
+/// To apply a fuzzed update, this target first generates a document with the elements that the update depends on. The
+/// generated document has at most `MAX_TYPES` arrays per Yjs client, and at most `MAX_CLIENTS` clients.
 const MAX_TYPES: u64 = 40;
 const MAX_CLIENTS: usize = 100;
 
@@ -78,7 +78,8 @@ fn is_undetectable_by_validate(error: &UpdateError) -> bool {
     matches!(error, UpdateError::Unreadable(_) | UpdateError::Inapplicable(_) | UpdateError::TypeNesting { .. })
 }
 
-/// Checks that the parts of a split update cover the same clocks, and that each part follows its dependencies.
+/// Splits `update`, and checks that the parts together add the same elements as `update`. Also checks that no part
+/// depends on a later part.
 fn check_split(update: &Bytes, whole: &UpdateClocks, max_bytes: usize) {
     let parts = match split(update, max_bytes) {
         Ok(parts) => parts,
@@ -108,8 +109,8 @@ fn required_state_vector(clocks: &UpdateClocks) -> Clocks {
     known
 }
 
-/// Builds a document that contains every element which an update depends on. Each client's clocks are filled with
-/// sibling arrays first, and then with deleted elements. Returns `None` if the document would be too large.
+/// Builds a document that contains every element which an update depends on. The first elements of each Yjs client are
+/// arrays, and the remaining elements are deleted. Returns `None` if the document would be too large.
 fn ground(clocks: &UpdateClocks) -> Option<Held> {
     let known = required_state_vector(clocks);
     if known.is_empty() {
@@ -141,7 +142,8 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
     Some(held)
 }
 
-/// Writes an element's type and position: the first goes into a root type, each later one after its predecessor.
+/// Writes the kind and position of a Yjs element. The element at clock 0 goes into the root type `t`. Every other
+/// element goes after the same client's previous element.
 fn put_element_after_previous(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
     match clock.checked_sub(1) {
         None => bytes.extend([kind, 1, 1, b't']),

@@ -1,5 +1,5 @@
-//! Fuzzes state vectors. A decoded vector must survive a round trip, and its diff must cover exactly the missing
-//! clocks.
+//! Fuzzes state vectors. Encoding and decoding a vector must give the same vector. The diff against a vector must
+//! contain exactly the elements that the vector lacks.
 
 use bytes::Bytes;
 use conclave_document::{Replica, compact, covers, decode_state_vector, diff, encode_state_vector, validate};

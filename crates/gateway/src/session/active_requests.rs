@@ -1,16 +1,18 @@
 //! Tracks the client requests that stay active after their reply: subscriptions, and the request that makes the
 //! session's participant present in the room.
 //!
-//! A host forgets both when the stream ends, so the gateway resends them to the new leader. Each subscription is resent
-//! with the last revision that it delivered. Invariants:
-//! - A request that the client ended is never restarted. It is active only if it succeeded and no later frame ended it.
-//! - A revision is recorded only when its frame is certain to reach the client, so no event is skipped.
+//! A host forgets these requests when its stream ends, so the gateway resends them to the new leader. Each subscription
+//! resumes after the last revision that it delivered. Invariants:
+//! - The gateway resends a request only if the request succeeded and the client has not cancelled it since.
+//! - The gateway records a revision as delivered only when the revision's frame is certain to reach the client. A
+//!   resumed subscription therefore skips no event.
 //!
-//! If a client resumes its session at another gateway, that gateway knows none of these requests. The client then
-//! resubscribes with sequence number 0, as a gateway does after a failover.
+//! If a client resumes its session at another gateway, the new gateway knows none of these requests. The client must
+//! resend them itself, with sequence number 0. A gateway uses the same sequence number after a failover.
 //!
-//! A request that does not fit in the memory budget is tracked without its bytes, so it cannot be resent. On a host
-//! failure, the client is notified that the request ended, and can restart it.
+//! If a request does not fit in the memory budget, the gateway remembers only that the request exists, and cannot
+//! resend it. After a host failure, the gateway tells the client that the request has ended, so that the client can
+//! send it again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,10 +32,11 @@ use prost::{Message, encoding};
 use crate::frames::{framed, prefixed};
 use crate::retained::RetainedBudget;
 
-/// Maximum total size of one session's active requests. A subscription holds only a resource name and an optional state
-/// vector, so normal sessions stay far below this limit.
+/// Maximum total size of the Subscribe and AttachParticipant requests that the gateway keeps for one session. A
+/// Subscribe holds only a resource name and an optional state vector, so normal sessions stay far below this limit.
 const BYTES_LIMIT: usize = 1 << 20;
-/// Retry delay suggested to a client whose request ended in a failover because the gateway had no memory to retain it.
+/// Retry delay in the error for a request that the gateway could not resend after a failover. A request cannot be
+/// resent if the gateway had no memory to keep a copy.
 const RESTART_DELAY: Duration = Duration::from_millis(250);
 
 /// Field number of `ClientFrame.subscription`.
@@ -42,8 +45,8 @@ const READ_BEFORE: &str = "the frame was read when it was sent";
 
 #[derive(Debug)]
 pub struct ActiveRequests {
-    /// Unanswered requests that become active if they succeed, by sequence number. Their number is bounded by the
-    /// session's limit on unanswered frames.
+    /// Subscribe and AttachParticipant requests that have no reply yet, by sequence number. The session's limit on
+    /// unanswered frames bounds the size of this map.
     asked: BTreeMap<u64, Asked>,
     /// Active subscriptions by their client-assigned number. At most [`MAX_SUBSCRIPTIONS`], because a host rejects
     /// more.
@@ -84,12 +87,12 @@ enum Kept {
 /// The frames to send after a change of host, each with its gRPC prefix.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resumed {
-    /// The frame that makes the participant present on the new host. It is sent before the unanswered frames, because
-    /// those may update the participant or require its presence.
+    /// The AttachParticipant frame, which registers the participant's presence on the new host. The gateway sends this
+    /// frame first, because the client's unanswered requests may update the participant or require its presence.
     pub participant: Option<Bytes>,
-    /// Frames that restart the confirmed subscriptions, ordered by subscription number. They are sent after the
-    /// participant's frame and before the unanswered frames. The order matters: a client that gets a reply relies on
-    /// having received all events that preceded it.
+    /// Subscribe frames for the subscriptions that a host had already accepted, ordered by subscription number. The
+    /// gateway sends these frames after `participant` and before the client's unanswered requests. With this order, a
+    /// client receives each reply only after all events that happened before the reply.
     pub subscriptions: Vec<Bytes>,
     /// Frames that grant flow-control credit to subscriptions whose Subscribe has no reply yet. They are sent after the
     /// unanswered frames, which include that Subscribe.
@@ -106,14 +109,15 @@ impl ActiveRequests {
 
     /// Records a frame that is about to be sent. `expects_reply` is true if the frame expects a reply.
     ///
-    /// A frame without a reply, such as an Unsubscribe, may cancel a request that is still unanswered. In that case,
-    /// returns the request's sequence number, so that the caller can resend the frame after that request on a failover.
+    /// Some frames cancel a pending request and get no reply themselves, for example an Unsubscribe that follows an
+    /// unanswered Subscribe. For such a frame, returns the sequence number of the cancelled request. After a failover,
+    /// the caller must resend the frame directly after that request.
     pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, expects_reply: bool, frame: &[u8]) -> Option<u64> {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
-            // Record credit, unsubscribes and detaches when they are sent and not when they are answered, because the
-            // reply may be lost in a host failure.
+            // Credit, Unsubscribe and DetachParticipant frames take effect here as soon as they are sent. Waiting for a
+            // reply would be wrong, because a host failure may lose the reply.
             body::CREDIT => {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
@@ -128,17 +132,19 @@ impl ActiveRequests {
             (true, sequence) => {
                 self.asked.insert(sequence, Asked { subject, credit: 0 });
             }
-            // Sequence number 0 means that the client is restoring a request that it made through another gateway. The
-            // request is active unless the host rejects it.
+            // With sequence number 0, the client restores a request that it first made through another gateway. Treat
+            // the request as active until the host rejects it.
             (false, 0) => self.begin(subject, frame),
-            // The frame's sequence number is not higher than the previous one, so the host will reject it.
+            // The frame's sequence number did not increase. The host will reject the frame, so there is nothing to
+            // track.
             (false, _) => {}
         }
         None
     }
 
-    /// Records flow-control credit that the client granted to a subscription, so that it can be granted again after a
-    /// failover. Ignores a malformed credit message, which the host rejects.
+    /// Records how many more events the client has allowed subscription `number` to send. After a failover, the gateway
+    /// passes this flow-control credit to the new host. A malformed `credit` is ignored here, because the host rejects
+    /// it.
     fn credit(&mut self, number: u64, credit: &[u8]) {
         let Some(Subscription { frame, .. }) = self.subscriptions.get_mut(&number) else {
             let mut newest = self.asked.values_mut().rev();
@@ -161,7 +167,7 @@ impl ActiveRequests {
 
     /// Records the reply to `frame`, and activates the request if it succeeded.
     pub fn answered(&mut self, sequence: u64, reply: Option<Body<'_>>, frame: &[u8]) {
-        // Fast path: for nearly all replies, no Subscribe or AttachParticipant is waiting for a reply.
+        // Fast path: usually no Subscribe or AttachParticipant request is pending, so the reply cannot activate one.
         if self.asked.is_empty() {
             return;
         }
@@ -193,8 +199,8 @@ impl ActiveRequests {
         }
     }
 
-    /// Stops tracking one subscription or the participant: removes its active request and all its unanswered requests.
-    /// Returns the sequence number of the newest of those unanswered requests.
+    /// Stops tracking a subscription or participant that the client has cancelled. Also forgets the unanswered
+    /// Subscribe or AttachParticipant requests for it, and returns the highest sequence number among those requests.
     fn ending(&mut self, ended: Subject) -> Option<u64> {
         self.end(ended);
         let mut newest = self.asked.iter().rev();
@@ -210,7 +216,8 @@ impl ActiveRequests {
         }
     }
 
-    /// Records that the subscription's events up to `revision` are being forwarded to the client.
+    /// Records that the client receives the events of subscription `number` up to `revision`. After a failover, the
+    /// subscription resumes after that revision.
     pub fn reached(&mut self, number: u64, revision: u64) {
         if let Some(subscription) = self.subscriptions.get_mut(&number) {
             subscription.revision = revision;
@@ -272,7 +279,8 @@ impl ActiveRequests {
 }
 
 impl Asked {
-    /// Returns the prefixed frame that grants the accumulated credit, or `None` if the credit is zero.
+    /// Returns a Credit frame, with its gRPC prefix, for all flow-control credit that the client granted while its
+    /// Subscribe was unanswered. Returns `None` if the client granted no credit.
     fn credit_frame(&self) -> Option<Bytes> {
         let Subject::Subscription(subscription) = self.subject else { return None };
         let body = Some(client_frame::Body::Credit(Credit { events: self.credit }));
@@ -287,8 +295,9 @@ impl Drop for ActiveRequests {
     }
 }
 
-/// Rewrites a `Subscribe` frame to resume after `revision`. If a document subscription has already delivered events,
-/// also sets `create` to false. Otherwise a document that was deleted during the failover would be recreated.
+/// Rewrites a `Subscribe` frame to resume after `revision`. For a document subscription that has already delivered
+/// events, also sets `create` to false. With `create` on, the resent frame would recreate a document that was deleted
+/// during the failover.
 fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     let envelope = ClientEnvelope::peek(frame)?;
     let request = envelope.subscribe().unwrap_or_default();
@@ -454,8 +463,8 @@ mod tests {
         send(&mut active_requests, 0, 2, credit(9));
         assert_eq!(budget.used_bytes(), kept);
         assert_eq!(resumed(&mut active_requests), [unnumbered(1, with(25))]);
-        // Grant credit while the Subscribe is still unanswered. On a failover, that credit must be resent as a separate
-        // frame. Once the reply has arrived, it must be merged into the retained Subscribe frame.
+        // Grant flow-control credit while the Subscribe is still unanswered. A failover before the reply must resend
+        // the credit as a separate frame. A failover after the reply must send the credit inside the Subscribe frame.
         let asked = send(&mut active_requests, 2, 2, with(0));
         send(&mut active_requests, 0, 2, credit(3));
         send(&mut active_requests, 0, 2, credit(4));

@@ -29,9 +29,10 @@ pub struct Attaching<'a> {
 /// A stream to a host that has answered Hello with Welcome.
 pub struct Attached {
     pub host: ShardHost,
-    /// Sender for the request stream, or `None` after the client's half-close was forwarded. Dropping the sender before
-    /// the half-close resets the stream, which happens on a client disconnect or gateway shutdown. After a reset, the
-    /// host keeps the participant present until its lease expires.
+    /// Sends request frames to the host. `None` once the client has finished sending and the gateway has told the host.
+    ///
+    /// If the client disconnects or the gateway shuts down, the sender is dropped early, which resets the HTTP/2
+    /// stream. After a reset, the host still lists the participant as present until the participant's lease expires.
     pub to_host: Option<mpsc::Sender<Part>>,
     pub body: Body,
     pub deframer: Deframer,

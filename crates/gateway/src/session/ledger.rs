@@ -1,8 +1,8 @@
 //! Keeps the client frames that have no reply yet.
 //!
-//! After a host failure, the gateway resends these frames to the new leader, in order and unchanged. Invariant: a frame
-//! is stored here from before it is sent until its reply is forwarded. No frame is therefore lost, and no reply is
-//! forwarded twice.
+//! After a host failure, the gateway resends the unanswered frames to the new leader, in order and unchanged. The
+//! gateway stores each frame before sending it, so a host failure loses no frame. The gateway removes the frame when it
+//! forwards the reply, so a second reply matches no frame and is dropped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,16 +12,18 @@ use conclave_types::limits::{MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES
 
 use crate::retained::RetainedBudget;
 
-/// Limits on the number and total size of unanswered frames, applied separately to each [`FrameClass`]. At a limit, the
-/// gateway stops reading from the client.
+/// Limits on the number and total size of a session's unanswered frames. Durable writes and all other frames are
+/// counted separately (see [`FrameClass`]). When either limit is reached, the gateway stops reading from the client.
 const FRAMES_LIMIT: usize = MAX_UNACKNOWLEDGED_FRAMES;
 const BYTES_LIMIT: usize = MAX_UNACKNOWLEDGED_BYTES;
 
-/// Number of answered entries above which they are removed from the queue in one pass.
+/// Number of already answered frames that may remain in the queue behind an unanswered frame. Above this number,
+/// `answer` may remove them all in one pass.
 const MAX_ANSWERED: usize = 256;
 
-/// The kind of a client frame: durable frames are writes that are applied once, and all other frames are transient.
-/// Each kind has its own limits, so that receive requests that wait for items cannot block sends.
+/// The kind of a client frame. Durable frames are writes that the cluster applies exactly once; all other frames are
+/// transient. Each kind has its own limit on unanswered frames, so that many requests waiting for queue items cannot
+/// block writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -44,7 +46,8 @@ struct Load {
 
 #[derive(Debug)]
 pub struct Ledger {
-    /// Entries in ascending sequence order. The first entry is always unanswered.
+    /// The client's frames, in ascending order of sequence number. Answered frames are removed from the front, so the
+    /// first frame is always unanswered.
     frames: VecDeque<Unanswered>,
     /// Number of answered entries that are still in `frames` because an earlier frame is unanswered.
     answered: usize,
@@ -55,7 +58,8 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Creates an empty ledger. `sent` is the highest sequence number that the session's earlier streams have sent.
+    /// Creates an empty list of unanswered frames. `sent` is the highest sequence number that the client used on
+    /// earlier streams of the same session.
     pub fn new(sent: u64, budget: Arc<RetainedBudget>) -> Self {
         Ledger {
             frames: VecDeque::new(),
@@ -67,8 +71,8 @@ impl Ledger {
         }
     }
 
-    /// Stores a frame that is about to be sent. Returns false without storing it if its sequence number does not
-    /// increase; the host rejects such a frame.
+    /// Stores a frame that is about to be sent. Returns false, and stores nothing, unless `sequence` is higher than all
+    /// earlier sequence numbers. The host rejects a frame whose number is not higher.
     pub fn keep(&mut self, sequence: u64, class: FrameClass, frame: Bytes) -> bool {
         if self.frames.back().is_some_and(|last| sequence <= last.sequence) {
             return false;
@@ -82,8 +86,9 @@ impl Ledger {
         true
     }
 
-    /// Appends the frame `ending`, such as an Unsubscribe, to the unanswered frame that it cancels, so that both are
-    /// resent together. `ending` cannot be stored separately, because it has no sequence number.
+    /// Attaches a cancelling frame, such as an Unsubscribe, to the unanswered request `sequence` that it cancels. After
+    /// a failover, both frames are resent together. The cancelling frame `ending` cannot have its own entry, because it
+    /// has no sequence number.
     pub fn append(&mut self, sequence: u64, ending: &Bytes) {
         let Some(position) = self.position(sequence) else { return };
         let entry = &mut self.frames[position];
@@ -110,8 +115,9 @@ impl Ledger {
             self.frames.pop_front();
             self.answered -= 1;
         }
-        // Answered entries normally leave only from the front of the queue. A receive request may wait there for a
-        // minute while answered entries pile up behind it, so remove them here.
+        // The loop above removes answered frames only from the front of the queue. A request that waits for queue items
+        // can stay at the front for a minute, while answered frames pile up behind it. Remove those answered frames
+        // here.
         if self.answered > MAX_ANSWERED && self.answered > self.frames.len() / 2 {
             self.frames.retain(|entry| entry.frame.is_some());
             self.answered = 0;
@@ -119,8 +125,8 @@ impl Ledger {
         Some(frame)
     }
 
-    /// True if more frames may be read from the client. Always true if this session has no unanswered frames, so that
-    /// other sessions cannot block it forever by exhausting the shared memory budget.
+    /// True if the gateway may read more frames from the client. Always true for a session without unanswered frames.
+    /// This exception lets the session progress even while other sessions use up the shared memory budget.
     pub fn has_room(&self) -> bool {
         let fits = |load: Load| load.frames < FRAMES_LIMIT && load.bytes < BYTES_LIMIT;
         fits(self.durable) && fits(self.transient) && (self.frames.is_empty() || self.budget.has_room())

@@ -1,12 +1,12 @@
 //! Forwards frames between a client and its session's host until either side ends the stream.
 //!
-//! The two directions are independent; otherwise a client that sends without reading could deadlock both. For
-//! backpressure, each side is read only while the other side has buffer space. Frames that arrive together are
-//! inspected and forwarded together, without a task or lock per frame. A frame is copied only to keep it for resending.
-//! A frame of events is inspected once, however many events it holds.
+//! The two directions run independently, so that a client that sends without reading cannot cause a deadlock. For
+//! backpressure, the relay reads from one side only while the other side has buffer space. The relay inspects and
+//! forwards frames that arrive together as one batch, without a task or lock per frame. The relay copies a frame only
+//! to keep it for resending. The relay does not decode the individual events in a frame.
 //!
-//! The target is at most 4 µs of CPU per frame and its reply. We measured 1.2 µs, for 128-byte sends on 4 sessions with
-//! 256 in flight.
+//! Forwarding one frame and its reply should cost at most 4 µs of CPU. We measured 1.2 µs with 128-byte sends, 4
+//! sessions and 256 sends in flight.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -33,14 +33,14 @@ use crate::wire::{self, Part, Read};
 /// Resent frames are written in parts of about this many bytes.
 const RESEND_PART_BYTES: usize = 32 << 10;
 
-/// Maximum number of buffers queued for the client before the gateway stops reading the client's requests. Host frames
-/// cannot fill the queue, so only error replies that the gateway generates itself can reach this limit.
+/// Maximum number of buffers queued for the client before the gateway stops reading the client's requests. The gateway
+/// reads from the host only while the queue is empty, so only the gateway's own error replies can fill the queue.
 const MAX_UNSENT_PARTS: usize = 4_096;
 
 /// The reason why relaying stopped.
 pub enum Stopped {
     End(End),
-    /// The host stream failed, and the session must reattach.
+    /// The stream to the host failed, and the session must open a new stream to the leader.
     Lost(Lost),
 }
 
@@ -50,8 +50,8 @@ pub struct Relay<'a> {
     host: Attached,
     /// Data queued for the host. The client is not read while this queue is non-empty.
     to_host: VecDeque<Bytes>,
-    /// Status frames for subscriptions and participants that ended with the previous host. Sent to the client after
-    /// Welcome.
+    /// Error frames for the subscriptions and the participant that the gateway could not restore after a failover. The
+    /// client receives these frames after the new host's Welcome.
     ended: Vec<Bytes>,
     /// Data queued for the client. The host is not read while this queue is non-empty.
     to_client: VecDeque<Bytes>,
@@ -62,8 +62,10 @@ pub struct Relay<'a> {
 impl<'a> Relay<'a> {
     /// Creates a relay and queues the frames for the new host, in this order:
     /// 1. the frames that restore the participant and the active subscriptions;
-    /// 2. the unanswered frames, so that the client gets their replies after the events that preceded them;
+    /// 2. the requests that the previous host did not answer;
     /// 3. the frames that the client sent after its Hello.
+    ///
+    /// Subscriptions come before requests so that the client receives earlier events before later replies.
     pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
         let resumed = session.active_requests.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
@@ -118,7 +120,8 @@ impl<'a> Relay<'a> {
         }
     }
 
-    /// Sends the next queued data to the host, or the half-close if the queue is empty.
+    /// Sends the next queued data to the host. If the queue is empty, tells the host that the client has finished
+    /// sending.
     fn write_host(&mut self, permit: Option<mpsc::Permit<'_, Part>>) {
         match (permit, self.to_host.pop_front()) {
             (Some(permit), Some(bytes)) => permit.send(Part::Data(bytes)),
@@ -126,7 +129,8 @@ impl<'a> Relay<'a> {
                 permit.send(Part::End);
                 self.host.to_host = None;
             }
-            // The host no longer accepts data. The response stream will report the reason.
+            // The host has stopped accepting request data, so discard the queue. `read_host` will learn the reason from
+            // the host's response.
             (None, _) => {
                 self.to_host.clear();
                 self.host.to_host = None;
@@ -181,7 +185,8 @@ impl<'a> Relay<'a> {
         Ok(())
     }
 
-    /// Answers frames of methods that the cluster does not serve yet, and returns the other frames.
+    /// Replies with an error to each frame whose method some host does not support yet during an upgrade. Returns the
+    /// remaining frames.
     fn reject_unsupported_methods(&mut self, run: Run) -> Run {
         run.filter(|frame| {
             let Ok(ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) = ClientEnvelope::peek(frame)
@@ -235,13 +240,15 @@ impl<'a> Relay<'a> {
                 self.session.active_requests.subscription_ended(envelope.subscription);
                 Ok(true)
             }
-            // A status without `reply_to` or `subscription` means that reattaching the participant failed.
+            // A status without `reply_to` or `subscription` means that the new host refused the AttachParticipant
+            // request that the gateway resent after a failover.
             Some(Body { field: body::STATUS, .. }) => {
                 self.session.active_requests.participant_ended();
                 Ok(true)
             }
-            // Record the revision as delivered although the frame is only queued. This is safe: the relay does not read
-            // from the host or switch hosts until the frame has been written to the client's stream.
+            // Record the revision as delivered, although its frame is only queued for the client. A failover cannot
+            // lose the queued frame, because the relay writes the frame to the client before it switches hosts or reads
+            // further.
             _ if envelope.subscription > 0 && envelope.revision > 0 => {
                 self.session.active_requests.reached(envelope.subscription, envelope.revision);
                 Ok(true)
@@ -261,7 +268,7 @@ impl<'a> Relay<'a> {
     }
 }
 
-/// Converts a host's GoAway into the failure of a stream that the host ended with DRAINING.
+/// Converts a host's GoAway frame into a DRAINING error. The error's retry delay is the frame's `reconnect_after`.
 fn failure_from_go_away(message: &[u8]) -> Failed {
     let status = Status::from(ApiError::draining());
     let wait = GoAway::decode(message).ok().and_then(|farewell| farewell.reconnect_after);

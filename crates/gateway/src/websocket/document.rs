@@ -57,8 +57,8 @@ async fn talk<E: EditorConnection>(
     let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_there = true;
-    // An editor message that is too large for one `PushUpdate` request needs a gateway-wide permit to be processed. It
-    // waits in `large` until the semaphore `turns` grants the permit.
+    // The gateway processes only one large editor message at a time. A message is large if it does not fit in one
+    // `PushUpdate` request. A large message waits in `large` until the semaphore `turns` grants its single permit.
     let mut large = None;
     let mut turns = PollSemaphore::new(ctx.core.large_messages.clone());
     loop {
@@ -130,7 +130,8 @@ fn hear(read: Read, editor: &mut Editor, bytes: &Bytes, out: &mut Outputs) {
     }
 }
 
-/// Waits for a permit to process the large message, then returns both. Cancel-safe: the queue position is kept.
+/// Waits for the permit to process the message in `large`, and returns the message and the permit. Cancel-safe: the
+/// editor keeps its place in the semaphore's queue.
 async fn acquire_large_message_permit(
     large: &mut Option<Bytes>,
     turns: &mut PollSemaphore,
@@ -140,8 +141,9 @@ async fn acquire_large_message_permit(
     Some((large.take()?, turn))
 }
 
-/// Waits for a write to the editor, which may be slow. If this editor is granted the permit to process a large message
-/// meanwhile, the permit is released, so that a slow editor does not block the others.
+/// Waits for a write to the editor, which may be slow. The editor may also be waiting for the gateway's single permit
+/// to process a large message. If the permit arrives during the write, this function releases it, so that a slow editor
+/// does not block other editors.
 async fn write_without_holding_permit<T>(
     writing: impl Future<Output = T>,
     in_line: bool,
@@ -156,8 +158,8 @@ async fn write_without_holding_permit<T>(
     writing.await
 }
 
-/// Processes a large message on a blocking thread while holding the permit. Splitting a malicious message can take
-/// seconds and hundreds of megabytes, so only one is processed at a time.
+/// Processes a large editor message on a blocking thread. Splitting a malicious message can take seconds and hundreds
+/// of megabytes. The permit `turn` ensures that the gateway processes only one large message at a time.
 async fn process_large_message(
     turn: OwnedSemaphorePermit,
     read: Read,
@@ -167,8 +169,8 @@ async fn process_large_message(
 ) -> Result<(Editor, Outputs), Close> {
     let hearing = tokio::task::spawn_blocking(move || {
         hear(read, &mut editor, &bytes, &mut out);
-        // `hear` only buffers the update. The expensive splitting happens in `settle`, which must therefore run on this
-        // blocking thread too.
+        // `hear` only buffers the editor's update. `settle` does the expensive work of splitting the update, so
+        // `settle` must also run on this blocking thread.
         editor.settle(&mut out);
         drop(turn);
         (editor, out)
@@ -176,8 +178,9 @@ async fn process_large_message(
     hearing.await.map_err(|_| Close::new(Close::INTERNAL, "a large message could not be taken"))
 }
 
-/// Splits a large document into messages for the editor. Runs on a blocking thread, because it may take a tenth of a
-/// second. Unlike a large message from an editor, this needs no permit, because stored documents are already validated.
+/// Splits a large document into messages for the editor. Runs on a blocking thread, because splitting may take a tenth
+/// of a second. The semaphore for large editor messages is not needed here: that semaphore guards against malicious
+/// input, and stored documents are already validated.
 async fn settle_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);

@@ -18,10 +18,11 @@ pub struct Room {
     acknowledged: u64,
     /// Sequence number of the last answered durable request.
     answered: u64,
-    /// Unanswered durable requests, in order.
+    /// Sequence numbers of the write requests that have no reply yet, oldest first.
     pushes: VecDeque<u64>,
     others: VecDeque<(u64, Request)>,
-    /// Sequence number and size of each write request whose reply the session has not yet acknowledged.
+    /// Sequence number and size of each write request that a real host would still remember for retries. The entry is
+    /// removed when the session acknowledges the request's reply.
     kept: VecDeque<(u64, usize)>,
 }
 
@@ -61,7 +62,8 @@ impl Room {
         !self.others.is_empty()
     }
 
-    /// Answers the oldest durable request. `how` selects the result; 0 means success.
+    /// Returns the reply to the oldest unanswered write request. `how` selects success or one of several errors; 0
+    /// means success.
     pub fn answer_push(&mut self, how: usize) -> Option<ServerFrame> {
         let reply_to = self.pushes.pop_front()?;
         self.answered = reply_to;
@@ -69,7 +71,8 @@ impl Room {
         Some(ServerFrame { reply_to, body: Some(refusal(how).unwrap_or(done)), ..Default::default() })
     }
 
-    /// Answers a non-durable request. `how` selects the request and the result; 0 means the oldest, with success.
+    /// Returns the reply to a request that stores nothing, such as Subscribe. `how` selects which unanswered request
+    /// gets the reply, and whether the request fails. With 0, the oldest request succeeds.
     pub fn answer_non_durable_request(&mut self, how: usize) -> Option<ServerFrame> {
         let which = how % self.others.len().max(1);
         let (reply_to, asked) = self.others.remove(which)?;
