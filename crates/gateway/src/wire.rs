@@ -25,8 +25,8 @@ const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
 /// Request headers that are forwarded to the host: only the trace context.
 const FORWARDED_HEADERS: [HeaderName; 2] = [HeaderName::from_static("traceparent"), TRACESTATE];
 
-/// Header with the delay in milliseconds before gRPC's automatic retry; -1 disables the retry. It is needed because
-/// gRPC libraries read neither Conclave's error reasons nor `RetryInfo`.
+/// Header with the delay in milliseconds before gRPC's automatic retry; -1 disables the retry. gRPC libraries decide on
+/// retries by this header, and read neither Conclave's error reasons nor `RetryInfo`.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
 /// Builds a trailers-only response from a status.
@@ -61,7 +61,8 @@ pub fn answered(framed: Bytes) -> http::Response<Body> {
 pub fn trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(4);
     if status.add_header(&mut trailers).is_err() {
-        // This should not happen: only an invalid header value fails, and status messages are escaped.
+        // Encoding the status should never fail. Only an invalid header value causes an error, and status messages are
+        // escaped.
         trailers.clear();
         trailers.insert("grpc-status", HeaderValue::from(status.code() as i32));
     }
@@ -76,8 +77,8 @@ pub struct Onward {
 }
 
 impl Onward {
-    /// Copies the forwarded headers from the caller's request. `signer` signs the claims that replace the caller's
-    /// token.
+    /// Copies the headers listed in `FORWARDED_HEADERS` from the caller's request. The host receives claims signed by
+    /// `signer` instead of the caller's token.
     pub fn new(caller: &HeaderMap, signer: ClaimsSigner) -> Self {
         let mut headers = HeaderMap::with_capacity(6);
         headers.insert(TE, HeaderValue::from_static("trailers"));
@@ -90,7 +91,8 @@ impl Onward {
         Onward { headers, signer }
     }
 
-    /// Adds the stream id header, which is the same for every attempt of one client stream.
+    /// Adds the header that identifies a client's stream. The gateway sends the same id each time it reopens that
+    /// stream on a host.
     pub fn with_stream_id(mut self, number: u64) -> Self {
         let name = HeaderValue::try_from(format!("{number:016x}")).expect("digits are a header value");
         self.headers.insert(STREAM, name);
@@ -173,8 +175,8 @@ pub enum Part {
     End,
 }
 
-/// Capacity of a body's channel: large enough that the writer and the connection work concurrently, and small enough
-/// for prompt backpressure.
+/// Capacity of the channel that carries a streaming body. The buffer lets the writer work while the connection sends.
+/// The buffer is small, so that a slow connection soon blocks the writer.
 const PARTS_WAITING: usize = 8;
 
 /// Creates a streaming body and its sender. Dropping the sender before the last part resets the stream, so the reader

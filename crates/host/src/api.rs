@@ -1,10 +1,11 @@
-//! The public services, as a host serves them to gateways.
+//! The public gRPC services, as a host serves them to gateways.
 //!
-//! Each method has one [`handler`], which serves its unary call and its session frame alike. The handlers are in one file
-//! for each service. The options in the proto files say which scope a method needs; [`calls`] and [`session`] check it
-//! before the handler runs.
+//! Each method has one [`handler`], which serves both unary calls and requests in session frames. Each service has one
+//! file with its handlers. Options in the proto files name the scope (permission) that each method needs. [`calls`] and
+//! [`session`] check the scope before the handler runs.
 //!
-//! A call carries the gateway's signed claims; nothing else is trusted. The room comes from the request's own bytes.
+//! The host trusts only the claims that the gateway has signed and added to the call. The host reads the room's name
+//! from the request message itself.
 
 mod context;
 mod handler;

@@ -1,8 +1,9 @@
 //! Estimates the cluster's time, which a host uses to check whether signed claims are still valid.
 //!
-//! A host must keep serving when one wall clock jumps by hours. The estimate is therefore the median of its own clock
-//! and the recently reported clocks of the other hosts. Each report is advanced by the monotonic time that has passed
-//! since. With an even number of clocks there are two middle values, and both are accepted.
+//! A host must keep serving when one wall clock jumps by hours. The estimate is therefore the median of the host's own
+//! clock and the times that the other hosts recently reported. The host adds to each reported time the monotonic time
+//! that has passed since the report. An even number of clocks has two middle values, and the host accepts both as the
+//! current time.
 
 use std::sync::Arc;
 
@@ -16,13 +17,14 @@ pub struct ClusterTime {
 }
 
 impl ClusterTime {
-    /// `hosts`: the clocks of the cluster's other hosts.
+    /// `own` is this host's clock, and `hosts` provides the clocks of the cluster's other hosts.
     pub fn new(own: Arc<dyn Clock>, hosts: Box<dyn VoterClocks>) -> Self {
         ClusterTime { own, hosts }
     }
 
-    /// True if this host knows the clocks of a majority of `hosts`, counting its own. Without such a majority, the host
-    /// cannot tell whether its own clock is the wrong one. It then does not check the validity period of signed claims.
+    /// True if this host knows the clocks of a majority of `hosts`, counting its own clock. Without a majority, the
+    /// host cannot tell whether its own clock is wrong. A host without a majority therefore does not check the validity
+    /// period of signed claims.
     pub fn has_clock_majority(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }

@@ -1,9 +1,10 @@
-//! Document operations on a shard's leader: admitting updates, syncing readers, and describing documents.
+//! Document operations on a shard's leader: checking pushed updates, syncing readers, and describing documents.
 //!
-//! A push never loads the Yjs document: the update's encoding is validated, its clocks are compared with the
-//! document's, and it is proposed. Opening a document merges its stored data, on the worker pool unless it is small.
+//! To accept a pushed update, the leader never loads the Yjs document. The leader only validates the update's encoding
+//! and compares the update's clocks with the document's state vector. Opening a document merges the document's stored
+//! updates. The merge runs on the worker pool unless the document is small.
 //!
-//! Callers must check access to the path; this module does not.
+//! This module does not check whether a client may access a document's path. Callers must check that.
 
 mod admission;
 mod admitted;

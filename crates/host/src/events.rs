@@ -1,8 +1,8 @@
-//! Delivers a room's events to listeners.
+//! Delivers a room's events to subscribers.
 //!
-//! [`changes`] encodes what a log entry changed, and [`ephemeral`] encodes messages that are never stored. The [`hub`]
-//! buffers both for listeners. A [`feed`] delivers them to one listener: first from storage, then from the hub once it
-//! has caught up.
+//! [`changes`] encodes the changes that log entries make, and [`ephemeral`] encodes messages that are never stored. The
+//! [`hub`] buffers both kinds of event in the leader's memory. A [`feed`] delivers events to one subscriber. The feed
+//! reads from storage until the subscriber has caught up, and from the hub afterwards.
 
 pub mod changes;
 pub mod ephemeral;

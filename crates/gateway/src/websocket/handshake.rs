@@ -9,8 +9,8 @@ use percent_encoding::percent_decode_str;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tonic::body::Body;
 
-/// WebSocket subprotocols that a client may offer: `conclave`, and `bearer.<token>`, which keeps the token out of the
-/// URL.
+/// The WebSocket subprotocol that this gateway speaks. A client may also offer `bearer.<token>`, to send its token
+/// without putting it in the URL.
 const OUR_PROTOCOL: &str = "conclave";
 const TOKEN_PROTOCOL: &str = "bearer.";
 

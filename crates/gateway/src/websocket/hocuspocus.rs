@@ -19,19 +19,20 @@ use crate::auth::Caller;
 
 /// Maximum number of open documents per socket.
 const MAX_DOCUMENTS: usize = 256;
-/// Maximum total size of the sync step 1 messages that are kept for documents whose token was rejected, in case a valid
-/// token follows. At most `MAX_DOCUMENTS` messages are kept.
+/// Maximum total size of the sync step 1 messages that the gateway keeps for documents whose token was rejected. The
+/// gateway needs these messages if the editor later sends a valid token. At most `MAX_DOCUMENTS` messages are kept.
 const MAX_UNOPENED_BYTES: usize = 64 << 10;
-/// Limits on the number and total size of incoming messages queued for one document. A message above the size limit is
-/// still accepted, but occupies the whole queue.
+/// Maximum number and total size of the incoming messages that are queued for one document. A single message above the
+/// size limit is still accepted, and fills the whole queue.
 const WAITING_IN: usize = 256;
 const WAITING_IN_BYTES: usize = 256 << 10;
 /// Maximum number of large messages that one socket may have queued or in progress. A message is large if it does not
-/// fit in one `PushUpdate` request. Processing it needs several times its size in memory.
+/// fit in one `PushUpdate` request. Processing a large message needs several times its size in memory.
 const LARGE_MESSAGES: usize = 1;
 /// Capacity of the queue of outgoing messages that all documents of a socket share.
 const WAITING_OUT: usize = 64;
-/// Ends the document name. The suffix after it distinguishes two editors on one page.
+/// Separates a document's name from an optional suffix. The suffix distinguishes two editors of the same document on
+/// one web page.
 const NAME_END: char = '\0';
 
 pub async fn serve(ctx: Arc<SocketContext>, room: &str, socket: Socket) {
@@ -63,11 +64,11 @@ struct Serving<'a> {
     socket: Socket,
     /// Open documents, keyed by the name that the editor sends.
     documents: HashMap<String, Document>,
-    /// The sync step 1 message of each document whose token was rejected; empty until that message arrives. It is kept
-    /// because the editor does not send it again if a later token is accepted.
+    /// The sync step 1 message of each document whose token was rejected. An entry is empty until the message arrives.
+    /// The gateway keeps the message because the editor does not resend it after a later token is accepted.
     unopened: HashMap<String, Bytes>,
-    /// A message waiting for space in its document's queue. Reading from the socket pauses meanwhile, but writing
-    /// continues; otherwise the document could never drain its queue.
+    /// A message that waits for space in its document's queue. While the message waits, the gateway stops reading from
+    /// the socket. The gateway keeps writing, because a document's task that cannot write would never empty its queue.
     held: Option<(Inbox, Bytes)>,
     names: HashMap<Id, String>,
     tasks: JoinSet<Left>,
@@ -75,7 +76,7 @@ struct Serving<'a> {
     large: Arc<Semaphore>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
     from_documents: mpsc::Receiver<Vec<Vec<u8>>>,
-    /// The provider release, according to the newest token message.
+    /// Release of the editor's Hocuspocus client library, as stated in the latest token message.
     provider: Provider,
     /// True once any token on this socket was accepted.
     begun: bool,
@@ -164,8 +165,8 @@ impl Serving<'_> {
                 let is_without_token = self.provider == Provider::Unversioned && !self.unopened.contains_key(name);
                 self.keep_sync_step_1_of_unopened_document(name, &bytes);
                 if is_without_token {
-                    // A provider of version 2 that has no token sends no token message. Send it a denial, because it
-                    // would otherwise wait forever.
+                    // Version 2 of the Hocuspocus client library sends no token message if it has no token. Send a
+                    // denial, or the editor would wait forever.
                     let dialect = Dialect::Hocuspocus { name: name.to_owned() };
                     return self.write(vec![dialect.denied("the token is missing")]).await;
                 }
@@ -176,8 +177,9 @@ impl Serving<'_> {
         }
     }
 
-    /// Handles a token message. The first token opens the document, and later tokens renew it. A token with different
-    /// claims closes the socket, which makes the editor reopen all its documents.
+    /// Handles a token message. The first token for a document opens the document, and later tokens extend the access.
+    /// If a later token has different claims, the gateway closes the socket. The editor then reconnects and reopens all
+    /// its documents.
     async fn take_token(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
@@ -204,8 +206,8 @@ impl Serving<'_> {
                 }
                 self.write(vec![dialect.denied(&close.reason)]).await
             }
-            // Ignore an invalid new token for an open document. The previous token is still valid, and sending a denial
-            // would be harmful, because applications treat it as final.
+            // Ignore an invalid new token for an open document, because the previous token is still valid. Do not send
+            // a denial: applications treat a denial as final.
             (Err(_), Some(_)) => Ok(()),
         }
     }
@@ -237,8 +239,8 @@ impl Serving<'_> {
     /// reconnects.
     async fn leave(&mut self, id: Id, (dialect, close): Left) -> Result<(), Option<Close>> {
         if let Some(name) = self.names.remove(&id) {
-            // Remove the document only if its queue is closed. If the editor has reopened the document meanwhile, the
-            // entry belongs to the new task.
+            // Remove the document only if its message queue is closed. An open queue means that the editor has reopened
+            // the document, and a new task now owns the entry.
             if self.documents.get(&name).is_some_and(|document| document.inbox.messages.is_closed()) {
                 self.documents.remove(&name);
             }
@@ -262,9 +264,10 @@ struct Document {
     inbox: Inbox,
     /// The caller whose token opened the document.
     caller: Caller,
-    /// The access granted by a token that the editor has just sent for this open document. If sync step 1 follows, the
-    /// editor has reopened the document and needs a new session. This happens with provider version 2, which closes a
-    /// document without telling the server and misses the updates sent afterwards.
+    /// The access granted by a token that the editor has just sent for a document that is already open. If sync step 1
+    /// follows the token, the editor has reopened the document and needs a new session. Version 2 of the Hocuspocus
+    /// client library closes a document without telling the server. That library misses all updates until it reopens
+    /// the document.
     newer: Option<Admitted>,
 }
 
@@ -275,7 +278,8 @@ type Waiting = (Bytes, QueuePermits);
 struct QueuePermits {
     /// Released when the document's task reads the message.
     _waiting: OwnedSemaphorePermit,
-    /// For a large message, released when the last reference to its bytes is dropped.
+    /// Permit that only a large message holds. The permit is released when the last reference to the message's bytes is
+    /// dropped.
     large: Option<OwnedSemaphorePermit>,
 }
 
@@ -317,14 +321,14 @@ impl Inbox {
         Some(QueuePermits { _waiting: waiting, large })
     }
 
-    /// Queues a message. The permits guarantee that the channel has capacity. If the task has ended, the message is
-    /// dropped, and the socket's loop reports the task's result.
+    /// Queues a message for the document's task. The permits guarantee that the queue has space. If the task has ended,
+    /// the message is dropped, and the socket's main loop handles the end of the task.
     fn put(&self, bytes: Bytes, room: QueuePermits) {
         let _ = self.messages.try_send((bytes, room));
     }
 }
 
-/// Waits for queue space for the held message. Returns `None` if its document is closed.
+/// Waits until a document's queue has space for the message in `held`. Returns `None` if that document is closed.
 async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
     let (inbox, bytes) = held?;
     tokio::select! {
@@ -352,7 +356,8 @@ impl EditorConnection for Share {
         self.to_socket.send(messages).await.map_err(|_| Gone)
     }
 
-    /// Only checks that the socket is still open. The socket's own loop sends the pings.
+    /// Sends no ping, and only checks that the shared socket is still open. The task that owns the socket sends the
+    /// pings.
     async fn ping(&mut self) -> Result<(), Gone> {
         if self.to_socket.is_closed() { Err(Gone) } else { Ok(()) }
     }
@@ -376,10 +381,10 @@ mod tests {
     use super::*;
     use crate::websocket::document::tests::ctx;
 
-    /// Buffer size of the in-memory connection between provider and socket.
+    /// Buffer size of the in-memory connection between the test's client and the gateway.
     const LINE_BYTES: usize = 1 << 10;
-    /// A token message for the document `d`, without a version, as providers 2 and 3 send it. The test gateway has no
-    /// token keys, so it rejects the token.
+    /// A token message for the document `d`, as versions 2 and 3 of the Hocuspocus client library send it. The test
+    /// gateway has no token keys, so it rejects the token.
     const EARLY_TOKEN: [u8; 8] = [1, b'd', 2, 0, 3, b'j', b'w', b't'];
 
     type Page = WebSocketStream<DuplexStream>;

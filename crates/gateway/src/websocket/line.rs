@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::tungstenite::Error;
 
-/// Idle timeouts for a peer that accepts no data, and for a peer that sends no data.
+/// Times after which the gateway disconnects a peer that accepts no data (write) or sends no data (read).
 const WRITE_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -65,7 +65,8 @@ impl Write for Now<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = Pin::new(&mut self.line.connection).poll_write(self.context, bytes);
         if written.is_ready() && self.line.writing.end.is_some() {
-            // A peer that accepts data after a blocked write is alive, so reset the read timeout too.
+            // The write was blocked and the peer has now accepted data, so the peer is alive. Reset the read timeout as
+            // well as the write timeout.
             self.line.reading.end = None;
         }
         now(self.line.writing.with(written, self.context))
@@ -88,8 +89,8 @@ struct IdleTimeout {
     limit: Duration,
     /// Deadline of the current wait, or `None` if no operation is pending.
     end: Option<Instant>,
-    /// Timer that wakes the task to check `end`. It is not reset for each wait, because most waits end long before the
-    /// timeout. Instead, it is set again when it fires.
+    /// Timer that wakes the task to check the deadline `end`. Most waits end long before the timeout, so resetting the
+    /// timer for each wait would be wasteful. The timer is set again only when it fires.
     timer: Pin<Box<Sleep>>,
 }
 

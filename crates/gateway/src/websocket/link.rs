@@ -1,4 +1,5 @@
-//! Opens an in-process session for an editor. It works like a client's session, without a network connection.
+//! Opens a session for a WebSocket editor inside the gateway process. The session works like a gRPC client's session,
+//! but needs no network connection to the gateway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::frames::{Deframer, Run, framed};
 use crate::session::{self, MAX_HOST_FRAME_BYTES};
 use crate::wire::{self, Part, Read};
 
-/// Size of the frames queued for the session at which the gateway stops reading from the editor.
+/// The gateway stops reading from the editor once this many bytes of frames wait to be sent to the session.
 const MAX_WAITING_BYTES: usize = 256 << 10;
 
 /// Timeout for closing a session.
@@ -59,7 +60,8 @@ impl Link {
             tokio::select! {
                 permit = self.to_session.reserve(), if waits => match permit {
                     Ok(permit) => permit.send(Part::Data(self.waiting.split().freeze())),
-                    // The session has ended. Its final status gives the reason.
+                    // The session has ended, so discard the unsent frames. The session's final gRPC status says why it
+                    // ended.
                     Err(_) => self.waiting.clear(),
                 },
                 read = wire::read(&mut self.body) => break read,
@@ -72,9 +74,9 @@ impl Link {
         }
     }
 
-    /// Closes the session cleanly after the editor has left, and waits until the host has ended it. Without the wait,
-    /// the host would see a broken connection. It would then keep the editor's awareness state for as long as the
-    /// session can be resumed.
+    /// Closes the session cleanly after the editor has left, and waits until the host has ended the session. Without
+    /// the wait, the host would see a broken connection. After a broken connection, the host keeps the editor's
+    /// awareness state for as long as the session can be resumed.
     pub async fn leave(mut self) {
         let leaving = async {
             if !self.waiting.is_empty() {

@@ -14,10 +14,11 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::line::Line;
 
-/// Maximum message size: a whole document that was written offline, plus protocol overhead.
+/// Maximum message size. The size fits a whole document, which an editor may send after editing offline, plus protocol
+/// overhead.
 const MAX_MESSAGE_BYTES: usize = MAX_DOCUMENT_BYTES as usize + (64 << 10);
-/// Maximum message size before authentication. It is enough for a token, and for the awareness state that an editor
-/// still sends after its token was rejected.
+/// Maximum message size before authentication. The size is enough for a token message. It is also enough for an
+/// awareness message, which an editor sends even after its token was rejected.
 const MAX_EARLY_MESSAGE_BYTES: usize = 2 * MAX_AWARENESS_BYTES;
 /// Size of the read buffer, which every socket allocates even when idle.
 const READ_BUFFER_BYTES: usize = 4 << 10;
@@ -42,7 +43,8 @@ pub struct Socket {
     opened: Instant,
     line: Line,
     frames: WebSocketContext,
-    /// True after an oversized message was rejected. The rest of that message is then still unread.
+    /// True after an oversized message was rejected. The rest of the rejected message is still unread on the
+    /// connection.
     is_overrun: bool,
 }
 
@@ -70,7 +72,8 @@ impl Socket {
         loop {
             return match self.line.retry_while_would_block(|now| self.frames.read(now)).await {
                 Ok(Message::Binary(bytes)) => ReadResult::Message(bytes),
-                // Keep reading after a close frame, which makes the library answer it.
+                // Keep reading after a close frame. The WebSocket library sends its reply to the close frame during the
+                // next read.
                 Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_) | Message::Close(_)) => continue,
                 Ok(Message::Text(_)) => {
                     ReadResult::Refused(Close::new(Close::MALFORMED, "messages of y-protocols are binary"))
@@ -99,7 +102,7 @@ impl Socket {
         self.flush().await
     }
 
-    /// Sends a last message, then discards what the peer sends until the socket has the given age.
+    /// Sends a last message, and discards the peer's input until the socket has been open for `age`.
     pub async fn linger(&mut self, last: Option<Vec<u8>>, age: Duration) -> Result<(), Gone> {
         let end = self.opened + age;
         let lingering = async {
@@ -112,8 +115,8 @@ impl Socket {
             self.line.drain().await;
             Err(Gone)
         };
-        // If the socket has already reached `age`, the timeout fires at once. The last message is then still sent if
-        // the write does not block.
+        // If the socket has already been open for `age`, the timeout fires at once. The last message is still sent,
+        // unless writing it would block.
         timeout_at(end, lingering).await.unwrap_or(Ok(()))
     }
 
@@ -124,7 +127,8 @@ impl Socket {
             self.put(Message::Close(Some(frame))).await?;
             self.flush().await?;
             if self.is_overrun {
-                // Unread input would trigger a TCP reset, which could overtake the close frame.
+                // Closing a socket with unread input triggers a TCP reset. The reset could make the peer discard the
+                // close frame.
                 self.line.drain().await;
             } else {
                 while self.line.retry_while_would_block(|now| self.frames.read(now)).await.is_ok() {}

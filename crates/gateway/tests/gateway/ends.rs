@@ -1,5 +1,6 @@
-//! Tests how a host sees the end of a session. Only a client's half-close ends it cleanly. After a client disconnect,
-//! gateway shutdown or failover, the host sees a reset stream and keeps the participant until its lease expires.
+//! Tests how a host sees the end of a session. A session ends cleanly only if the client closes its sending side
+//! (half-close). After a client disconnect, gateway shutdown or failover, the host sees a reset stream. After a reset,
+//! the participant stays in the room until its lease expires.
 
 use conclave_gateway::GatewayOptions;
 use conclave_proto::v1::{ClientFrame, ServerFrame};

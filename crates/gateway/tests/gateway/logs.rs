@@ -20,7 +20,7 @@ use crate::websockets::{connect, named, next, say, with_token};
 /// Environment variable that passes the token to the child process whose log is checked.
 const SHOWN: &str = "CONCLAVE_TEST_TOKEN";
 
-/// The logger is global to a process, so the test reruns itself in a child process and reads its log.
+/// The logger is global to a process, so the test reruns itself in a child process and reads the child's log.
 #[test]
 fn no_token_is_logged() {
     if let Ok(token) = std::env::var(SHOWN) {

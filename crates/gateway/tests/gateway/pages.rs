@@ -17,7 +17,7 @@ async fn rooms_of_two_shards_come_in_two_pages_if_they_exceed_one_message() {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let rooms = RoomServiceClient::new(front.channel().await);
-    // Each row: the client's page token, and the page tokens that the gateway is expected to send to the shards.
+    // Each pair holds the client's page token and the page tokens that the gateway must send to the shards.
     for (page_token, asked) in [("", &["", "1"][..]), ("1", &["1", "2"][..])] {
         let mut rooms = rooms.clone();
         let request = ListRoomsRequest { page_token: page_token.to_owned(), ..Default::default() };

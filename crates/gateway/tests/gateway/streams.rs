@@ -266,7 +266,7 @@ async fn host_error_on_a_stream_is_forwarded_to_the_client() {
     fixture.hosts[0].call().await.end(refusal()).await;
     let status = end(&mut stream).await;
     assert_eq!((status.code(), status.details()), (refusal().code(), refusal().details()));
-    // The error also reaches the client after the stream has delivered elements.
+    // The host's error must also reach the client if the stream has already delivered a response.
     let mut stream = fixture.follow(0).await;
     let mut call = fixture.hosts[0].call().await;
     call.send(&live(4)).await;
@@ -343,8 +343,8 @@ async fn a_client_that_leaves_ends_the_stream_at_the_host() {
 async fn slow_client_applies_backpressure_only_to_its_own_stream() {
     const ELEMENTS: u64 = 1_000;
     const ELEMENT_BYTES: usize = 64 << 10;
-    /// Generous upper bound on the number of responses that fit in the HTTP/2 flow-control windows and buffers between
-    /// the host and the client.
+    /// Generous upper bound on the number of responses that the host can send while the client reads none. These
+    /// responses fit in the HTTP/2 flow-control windows and buffers.
     const WITHIN_REACH: usize = 128;
     let mut fixture = Fixture::set().await;
     let mut begin = async |taken: Arc<AtomicUsize>| {
@@ -410,7 +410,8 @@ async fn server_streams_have_a_separate_concurrency_limit() {
     let (stream, mut call) = open.pop().unwrap();
     drop(stream);
     call.left().await;
-    // The stream's slot is freed shortly after the gateway drops the host's call.
+    // The closed stream counts against the gateway's stream limit for a moment longer, so retry until a new stream is
+    // accepted.
     let mut again = in_time(async {
         loop {
             match messaging.follow_messages(signed_request(request.clone())).await {

@@ -161,8 +161,8 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     assert_eq!(fixture.read().await, asking(7, 0, Asked::SendItems(send("owed"))));
     assert_eq!(fixture.read().await, asking(8, 4, Asked::Subscribe(messages_subscription(2))));
     assert_eq!(fixture.read().await, asking(9, 0, Asked::AttachParticipant(participant("owner"))), "the newest wins");
-    // Send a new request. It must be the next frame that the host reads, which shows that nothing else was resent and
-    // that the gateway reads from the client again.
+    // Send a new request, and check that the host reads it next. This shows that the gateway resent no other frames and
+    // is reading from the client again.
     fixture.frames.send(asking(10, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 10);
 }
@@ -218,22 +218,23 @@ async fn subscription_credit_survives_repeated_failovers() {
     fixture.ask(0, 1, credit(5)).await;
     fixture.ask(0, 1, credit(2)).await;
     fixture.ask(0, 2, credit(1)).await;
-    // Grant credit to an unknown subscription and to subscription number 0. The gateway forwards both frames, and a
-    // host ignores them.
+    // Grant flow-control credit to an unknown subscription and to subscription number 0. The gateway forwards both
+    // frames, and a real host would ignore them.
     fixture.ask(0, 3, credit(9)).await;
     fixture.ask(0, 0, credit(9)).await;
     fixture.say(events(1, 8)).await;
     fixture.change_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 7))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, 5))));
-    // Grant more credit before the new host has sent anything for these subscriptions. It must survive a second
-    // failover too.
+    // Grant more flow-control credit before the new host has sent anything for these subscriptions. The gateway must
+    // pass this credit on after a second failover.
     fixture.ask(0, 1, credit(3)).await;
     fixture.ask(0, 2, credit(u32::MAX)).await;
     fixture.change_host(2).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 10))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, u32::MAX))));
-    // A restarted subscription has only the credit granted after the restart.
+    // Unsubscribe and subscribe again under the same number. The next host must be sent only the flow-control credit
+    // that the client granted to the new subscription.
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
     fixture.subscribe(3, 1, queue_subscription(0, 0)).await;
     fixture.ask(0, 1, credit(1)).await;
@@ -295,7 +296,7 @@ async fn failed_participant_reattachment_is_reported_and_not_retried() {
     assert_eq!(fixture.read().await.sequence, 2);
 }
 
-/// Half of the gateway's size limit for one session's subscriptions.
+/// Half of the total size of Subscribe requests that the gateway keeps for one session.
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]

@@ -93,7 +93,7 @@ async fn open_hocuspocus_document(host: &mut ScriptedHost, front: &Front, token:
     (editor, call)
 }
 
-/// Accepts the editor's session and waits until it subscribes to the document.
+/// Accepts the session that the gateway opens for an editor, and waits until the gateway subscribes to the document.
 async fn accept_session_and_wait_for_subscribe(host: &mut ScriptedHost) -> Call {
     let mut call = welcome(host).await;
     loop {
@@ -111,7 +111,8 @@ async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
     assert_eq!(closed(&mut editor).await, 4401, "it looks for one only when a socket opens");
 }
 
-/// Provider version 2 never reconnects after close code 4401, so it gets 4205 instead.
+/// Version 2 of the Hocuspocus client library never reconnects after close code 4401, so the gateway closes its socket
+/// with 4205 instead.
 #[tokio::test]
 async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() {
     let (mut host, front) = fixture().await;

@@ -66,7 +66,7 @@ async fn answer(call: &mut Call, reply_to: u64, body: Said) {
     call.send(&ServerFrame { reply_to, body: Some(body), ..Default::default() }).await;
 }
 
-/// Runs the editor's initial sync until the document is live.
+/// Runs the editor's initial sync, up to the `Live` marker that says the editor has caught up.
 pub async fn open(host: &mut ScriptedHost, editor: &mut Editor) -> Call {
     say(editor, &STEP_1).await;
     let mut call = welcome(host).await;
@@ -81,7 +81,7 @@ pub async fn open(host: &mut ScriptedHost, editor: &mut Editor) -> Call {
     call
 }
 
-/// Minimum age of a socket that the gateway closes.
+/// The gateway keeps a socket open for at least this long before it closes the socket.
 const MIN_AGE: Duration = Duration::from_millis(100);
 
 async fn fixture() -> (ScriptedHost, Front) {
@@ -127,7 +127,7 @@ async fn large_document_is_sent_to_the_editor_in_small_messages() {
     let opening: ClientFrame = call.read().await;
     answer(&mut call, opening.sequence, Said::Subscribed(Subscribed {})).await;
     let told = |body| ServerFrame { subscription: opening.subscription, body: Some(body), ..Default::default() };
-    // A text of 1 MiB, by client 1.
+    // A Yjs update in which client 1 inserts 1 MiB of text.
     let document = [&[1, 1, 1, 0, 4, 1, 1, b't', 0x80, 0x80, 0x40][..], &[b'x'; 1 << 20], &[0]].concat();
     for (part, bytes) in document.chunks(PART).enumerate() {
         let (part, more) = (part as u32, (part + 1) * PART < document.len());
@@ -273,13 +273,14 @@ pub fn named(name: &str, rest: &[u8]) -> Vec<u8> {
     [&[name.len() as u8], name.as_bytes(), rest].concat()
 }
 
-/// Builds a token message as provider versions 2 and 3 send it.
+/// Builds a token message as versions 2 and 3 of the Hocuspocus client library send it.
 pub fn unversioned_token_message(token: &str) -> Vec<u8> {
     let length = [(token.len() & 0x7f) as u8 | 0x80, (token.len() >> 7) as u8];
     [&[2, 0], &length[..], token.as_bytes()].concat()
 }
 
-/// Builds a token message as provider version 4 sends it, including the version.
+/// Builds a token message as version 4 of the Hocuspocus client library sends it, with the library's version at the
+/// end.
 pub fn with_token(token: &str) -> Vec<u8> {
     [&unversioned_token_message(token)[..], &[5], b"4.8.0"].concat()
 }
@@ -297,7 +298,8 @@ async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
     }
 }
 
-/// Provider version 2 sends nothing when it closes a document, and later reopens it on the same socket.
+/// Version 2 of the Hocuspocus client library does not tell the server when it closes a document. The library later
+/// reopens the document on the same socket.
 #[tokio::test]
 async fn reopened_document_resubscribes_with_its_new_state_vector() {
     let (mut host, front) = fixture().await;
@@ -319,7 +321,7 @@ async fn reopened_document_resubscribes_with_its_new_state_vector() {
 
 #[tokio::test]
 async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
-    /// More updates than the in-flight limit and all buffers can hold.
+    /// More updates than the gateway can hold in its unanswered pushes and all its buffers.
     const UPDATES: usize = 20_000;
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
@@ -334,7 +336,8 @@ async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
     call.send(&told(say_live)).await;
     let (mut writing, mut reading) = editor.split();
     writing.send(Message::Binary(named("a", &EMPTY_STEP_2).into())).await.unwrap();
-    // The updates are not consecutive, so each becomes its own push. The host answers none of them.
+    // The editor sends the same update many times. The gateway cannot combine these updates, so it pushes each one
+    // separately. The host answers none of the pushes.
     let typing = tokio::spawn(async move {
         for _ in 0..UPDATES {
             writing.send(Message::Binary(named("a", &TYPED).into())).await.unwrap();

@@ -19,14 +19,14 @@ use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 
-/// The public services over one host's shards.
+/// Implements the public gRPC services for the shards of one host.
 #[derive(Clone)]
 pub struct PublicApi {
     pub serving: Arc<Serving>,
 }
 
-/// Implementation of a unary method. Methods that act in an existing room implement [`Handler`] instead, which provides
-/// this trait.
+/// Implementation of a unary method. A method that acts in an existing room implements [`Handler`] instead. Every
+/// [`Handler`] implements `Unary` automatically.
 pub trait Unary: Call {
     fn serve(self, serving: &Serving, claims: Claims) -> impl Future<Output = Result<Self::Response, Fault>> + Send;
 }

@@ -1,8 +1,8 @@
 //! Distinguishes a cancelled request stream from one that ended normally.
 //!
-//! When the peer resets a stream with CANCEL, as any dropped HTTP/2 client does, tonic reports a normal end of stream.
-//! A session must know the difference: a client that ends its stream leaves the room at once, while a disconnected
-//! client keeps its participant until the lease expires.
+//! A dropped HTTP/2 client resets its stream with CANCEL, and tonic reports this reset as a normal end of stream. A
+//! session must tell the two apart. A client that ends its stream normally leaves the room at once. A client that
+//! disconnects remains present in the room until its lease expires.
 
 use std::task::{Context, Poll};
 

@@ -15,7 +15,7 @@ use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 use crate::state::reads::RoomOnLeader;
 
-/// A caller in a room whose shard this host leads.
+/// Context of one request: the caller's claims, the room, and the room's shard, which this host leads.
 #[derive(Clone)]
 pub struct Context {
     pub shard: Arc<Shard>,
@@ -37,7 +37,7 @@ pub struct Frame {
 }
 
 impl Context {
-    /// Looks up a room. Fails if the claims do not grant access to it, or if another host leads its shard.
+    /// Looks up a room. Fails if the claims do not grant access to the room, or if another host leads the room's shard.
     pub async fn locate(serving: &Serving, claims: Arc<Claims>, room_name: RoomName) -> Result<Context, Fault> {
         scope::check_room_access(&claims, &room_name)?;
         trace::record_room(&tracing::Span::current(), room_name.as_str());

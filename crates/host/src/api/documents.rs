@@ -28,8 +28,9 @@ impl Handler for v1::PushUpdateRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // Detect a retry, so that it is not refused as a stale copy of a deleted document. A retry must get its
-        // original response, even if the document that it created has since been deleted.
+        // The first attempt of a push may have created a document that has since been deleted. A retry of that push
+        // must get the original response. Detect retries here, so that they are not refused as stale copies of the
+        // deleted document.
         let is_repeated = self.create.is_none()
             && match ctx.frame {
                 Some(frame) => frame.is_repeated,
@@ -37,7 +38,8 @@ impl Handler for v1::PushUpdateRequest {
             };
         let create = if is_repeated { Some(true) } else { self.create };
         let author = ctx.claims.participant.clone();
-        // Wait here until a large update is admitted, because the session's next update may depend on it.
+        // The leader checks a large update on the worker pool. Wait here for that check, because the session's next
+        // update may depend on this update.
         let (operation, pushing) =
             ctx.leading.documents.admit(&ctx.shard, ctx.room, path, create, author, self.update).await?;
         write(operation, |_, outcome| {
@@ -141,8 +143,8 @@ impl Handler for v1::RestoreDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        // A restore may consist of several operations, so it proposes them itself instead of returning one to propose.
-        // For that reason it is available only as a unary call, not as a session frame.
+        // A restore may need several operations, but a handler can return only one operation to propose. `restore`
+        // therefore proposes its operations itself, and is available only as a unary call, not as a session frame.
         let response = documents::restore(&ctx.shard, &ctx.leading, &ctx.claims, ctx.room, path, self).await?;
         Ok(Admitted::Done(response))
     }
@@ -188,8 +190,8 @@ impl Handler for v1::SendAwarenessRequest {
         if self.payload.len() > MAX_AWARENESS_BYTES {
             return Err(Fault::too_large("payload", MAX_AWARENESS_BYTES, self.payload.len()));
         }
-        // Run this as a read, so that it starts only after the session's earlier frames are answered. One of them may
-        // create the document.
+        // Treat this request as a read, so that it starts only after the session's earlier frames are answered. An
+        // earlier frame may create the document.
         read(ctx, |ctx| async move {
             let sender = &ctx.claims.participant;
             let document = documents::open(&ctx.shard, &ctx.leading, ctx.room, &path, false, sender).await?;

@@ -15,35 +15,37 @@ use crate::faults::{self, Fault};
 use crate::presence::LeaseGuard;
 use crate::scope;
 
-/// Handler of an API method that has a single response, implemented on the method's request type. The same handler
-/// serves the request as a unary call and as a session frame.
+/// Handler of an API method that has a single response. The method's request type implements this trait. The same
+/// handler serves unary calls and requests in session frames.
 pub trait Handler: Call {
     /// The kind of resource in field 1 of the request.
     type Target: Target;
 
-    /// Validates the fields of the request and returns the work to do. The method's scope has been checked already.
+    /// Validates the fields of the request and returns the work to do. The caller's permission (the method's scope) has
+    /// been checked already.
     ///
-    /// A session reads no further frame until this returns, so slow work belongs in [`read`].
+    /// A session reads no further frame until this method returns, so slow work belongs in [`read`].
     fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
 
-    /// Returns the error for an outcome that is not the expected one: a refusal, or a bug.
+    /// Returns the error for an unexpected outcome. Either the state machine refused the operation, or there is a bug.
     fn fault(outcome: Outcome) -> Fault {
         fault_for_outcome(&Self::METHOD, outcome)
     }
 }
 
-/// Handler of an API method that responds with a stream of events, implemented on the method's request type.
+/// Handler of an API method that responds with a stream of events. The method's request type implements this trait.
 pub trait StreamHandler: Call {
     /// The kind of resource that the request's first protobuf field names.
     type Target: Target;
 
-    /// Checks the fields of the request and returns the feed to open. `stream` is the gateway's name for the stream.
+    /// Checks the fields of the request and returns the subscription to open. `stream` is the id that the gateway gave
+    /// the client's stream.
     fn admit(self, ctx: &Context, target: Self::Target, stream: String) -> Result<Opening, Fault>;
 }
 
 pub type Admission<R> = Result<Admitted<<R as Call>::Response>, Fault>;
 
-/// Turns the outcome of a write into its response. Also called for a refusal.
+/// Turns the outcome of a write into the write's response. The outcome may be that the state machine refused the write.
 pub type Reply<T> = Box<dyn FnOnce(&Context, Outcome) -> Result<T, Fault> + Send>;
 
 /// The work to do for a validated request. `T` is the type of its response.
@@ -51,17 +53,19 @@ pub type Reply<T> = Box<dyn FnOnce(&Context, Outcome) -> Result<T, Fault> + Send
 pub enum Admitted<T> {
     /// An operation to propose.
     Write(Operation, Reply<T>),
-    /// A read. In a session it starts after all earlier frames are answered, so it sees the session's own writes.
+    /// A read. In a session, the read starts after all earlier frames are answered, so that it sees the session's own
+    /// writes.
     Read(BoxFuture<'static, Result<T, Fault>>),
     /// A queue receive. In a session it runs concurrently with later frames, because it may wait for a minute.
     Receive(BoxFuture<'static, Result<T, Fault>>),
     /// The work is done already.
     Done(T),
-    /// An earlier attempt may have had an effect that must not be repeated. The session stream stays open.
+    /// The request is a retry, and its first attempt may have had an effect that must not be repeated. The client is
+    /// told that the outcome is unknown, and the session stream stays open.
     OutcomeUnknown,
 }
 
-/// A feed to open for a stream.
+/// Parameters of the subscription that a streaming call opens.
 pub struct Opening {
     pub subject: Subject,
     pub after: Revision,
@@ -98,10 +102,11 @@ pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(Room
     T::parse(request.resource())
 }
 
-/// Checks the feature level and the scope that the method's options name.
+/// Checks that the cluster supports the method (its feature level), and that the caller has the permission (scope) that
+/// the method needs.
 pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result<(), Fault> {
-    // Gateways check the feature level too, but an older gateway forwards frames of methods that it does not know,
-    // without any check.
+    // The host must check the feature level itself. A gateway of an older release may not know the method, and forwards
+    // the method's frames unchecked.
     if method.feature_level > FeatureLevel::FIRST && method.feature_level > ctx.shard.feature_level() {
         return Err(Fault::not_yet_available(method, &[]));
     }

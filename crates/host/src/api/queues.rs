@@ -77,8 +77,8 @@ impl Handler for v1::SendItemsRequest {
     }
 }
 
-/// Converts the outcome of a send into its response. Sessions also call this for send frames that they propose without
-/// decoding them.
+/// Converts the outcome of a `SendItems` command into the response. A session also calls this function for `SendItems`
+/// frames that it proposes without fully decoding them.
 pub fn sent(outcome: Outcome) -> Result<v1::SendItemsResponse, Fault> {
     match outcome {
         Outcome::Sent { first_item, revision, duplicates } => {
@@ -93,8 +93,8 @@ impl Handler for v1::ReceiveItemsRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let is_repeated = ctx.frame.is_some_and(|frame| frame.is_repeated);
-        // Do not repeat an at-most-once receive. Its first attempt may have removed items that never reached the
-        // client, and a retry would lose more.
+        // Do not repeat a request with `take` set, which delivers items at most once. The first attempt may have
+        // removed items that never reached the client, and a retry would lose more items.
         if is_repeated && self.take {
             return Ok(Admitted::OutcomeUnknown);
         }
@@ -105,7 +105,8 @@ impl Handler for v1::ReceiveItemsRequest {
     }
 }
 
-/// Returns the identity by which a repeated receive finds the deliveries of its first attempt.
+/// Returns the key under which the deliveries of a `ReceiveItems` request are recorded. A retry uses the key to find
+/// the deliveries of the first attempt.
 fn receiver(ctx: &Context, request: &v1::ReceiveItemsRequest) -> Result<Receiver, Fault> {
     if let Some(Frame { session, sequence, .. }) = ctx.frame {
         return Ok(Receiver::Session { session, sequence });
@@ -114,8 +115,8 @@ fn receiver(ctx: &Context, request: &v1::ReceiveItemsRequest) -> Result<Receiver
     Ok(match fields::request_id(&request.request_id)? {
         Some(request_id) => Receiver::Request { participant, request_id },
         None if request.consumer.is_empty() => Receiver::Unnamed,
-        // With a consumer name and no request id, the deliveries belong to that consumer. A delivery stream under the
-        // same name also gets them.
+        // The request has a consumer name but no request id, so its deliveries belong to the named consumer. A
+        // `ConsumeItems` stream with the same consumer name also receives these deliveries.
         None => Receiver::Consumer { participant },
     })
 }

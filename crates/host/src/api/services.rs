@@ -1,4 +1,4 @@
-//! Connects every method of the proto files to its handler, and adds the services to a host's server.
+//! Maps every gRPC method in the proto files to its handler, and adds the services to a host's server.
 
 use std::sync::Arc;
 

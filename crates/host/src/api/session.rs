@@ -1,21 +1,22 @@
 //! Serves a client's session stream in a room.
 //!
-//! Frames are processed in order. Durable frames (writes) are validated, batched while more are ready, and proposed
-//! together; their outcomes are answered in order. Reads are answered in frame order, queue receives when they
-//! complete. A failed proposal ends the whole stream, not just the frame: the gateway attaches to the new leader and
-//! resends every unanswered frame. A resent frame that was already applied is answered from its stored result and not
-//! applied again.
+//! The host processes frames in order. It validates the durable frames (writes) that have already arrived, and proposes
+//! them as one batch. It replies to writes and reads in the order of their frames. It replies to a request to receive
+//! queue items as soon as that request completes.
 //!
-//! Subscription events are interleaved with replies as fast as the client reads them. Before a reply with revision r is
-//! sent, all events up to r are sent for every live (caught-up) subscription. This includes subscriptions that were
-//! live on the session's previous host. The leader publishes a command's events before it returns the command's
-//! outcome, so these events are available by the time the reply is.
+//! A failed Raft proposal ends the whole stream. The gateway reconnects to the new leader and resends every unanswered
+//! frame. If a resent frame was already applied, the leader replies with the stored result of the first attempt.
 //!
-//! Limits, and the effect of reaching them:
-//! - unanswered frames: the stream is not read;
-//! - unacknowledged durable frames: further ones are refused;
-//! - subscriptions: further ones are refused;
-//! - event frames waiting for the client: no further events are fetched.
+//! Between replies, the host sends subscription events as fast as the client reads them. Before the host sends a reply
+//! with revision r, it sends all events up to r for every subscription that has caught up. A subscription also counts
+//! as caught up if it had caught up on the session's previous host. The events are always ready before the reply,
+//! because the leader publishes a command's events before it returns the command's outcome.
+//!
+//! Four limits apply to a session:
+//! - At the limit of unanswered frames, the host stops reading the stream.
+//! - At the limit of unacknowledged durable frames, the host refuses further durable frames.
+//! - At the limit of subscriptions, the host refuses further subscriptions.
+//! - At the limit of event frames that wait for the client, the host stops fetching events.
 
 mod admission;
 mod attach;
@@ -58,7 +59,7 @@ use subscriptions::{Opened, Reserved, Subscriptions};
 use termination::Termination;
 use window::Window;
 
-/// Maximum unanswered frames per session; at this limit the stream is not read.
+/// Maximum number of unanswered frames per session. At this limit, the host stops reading from the session's stream.
 const MAX_UNANSWERED: usize = MAX_UNACKNOWLEDGED_FRAMES;
 /// Maximum number of queue receives that may wait concurrently in one session.
 const MAX_WAITING_RECEIVES: usize = 256;
@@ -79,19 +80,21 @@ pub struct Session {
     pending_replies: PendingReplies,
     receives: FuturesUnordered<ReceiveFuture>,
     subscriptions: Subscriptions,
-    /// Subscriptions that are being reopened after a gateway resumed the session. They get no reply.
+    /// Subscriptions that are being reopened after a gateway resumed the session. The host sends no reply when one of
+    /// them has reopened.
     reopening: FuturesUnordered<OpeningFuture>,
     window: Window,
-    /// The queue of the last send whose items had no options: its name as in the request, and the parsed name. Cached
-    /// so that the next send to this queue need not parse the name.
+    /// Cache of the last queue to which this session sent items without options. Holds the raw name from the request
+    /// and the parsed name. The next send to the same queue reuses the parsed name.
     sent_to: Option<(Bytes, QueueName)>,
     /// Commands of durable frames that are validated but not yet queued for proposal.
     gathered: Vec<Command>,
     gathered_frames: Vec<(Sequence, Reply<Body>)>,
     gathered_bytes: usize,
-    /// Tracing state of the gathered frames that are traced.
+    /// Tracing spans of the frames in `gathered_frames`. Only frames that are traced have an entry.
     gathered_passages: Vec<Passage>,
-    /// Backpressure: no frame is read before this time, because recent frames wrote much data to the store.
+    /// The host reads no frame before this time. The pause slows down a session whose recent frames wrote a lot of
+    /// data.
     paused_until: Option<Instant>,
 }
 
@@ -143,15 +146,15 @@ impl Session {
         let end = self.serve(&mut inbound).await;
         self.ctx.leading.streams.leave(self.at.session, self.at.attachment, || {
             if end.is_ok() {
-                // The client left explicitly, so remove its participant now. After a mere disconnect the client may
-                // return, and its participant stays until the lease expires.
+                // The client left explicitly, so remove its participant now. A client that only disconnects may return,
+                // so its participant stays until the lease expires.
                 self.ctx.leading.presence.session_left(self.at.session);
                 self.ctx.leading.awareness.session_left(self.at.session);
             }
         });
         if !matches!(end, Err(End::Fault(_))) {
-            // Record that the clients of this session's delivery streams disconnected. If the client is still alive, it
-            // resumes the session, which cancels that record.
+            // Mark this session's queue consumers as disconnected. A client that is still alive resumes the session,
+            // which removes the mark.
             let streams = std::mem::take(&mut self.subscriptions).into_deliveries();
             self.ctx.shard.spawn(async move {
                 for deliveries in streams {
@@ -182,8 +185,8 @@ impl Session {
             tokio::select! {
                 biased;
                 fault = self.termination.over() => return Err(fault.into()),
-                // Notice a disconnect even while no frames are read, so that a waiting receive leases no item to a
-                // client that is gone.
+                // Detect a disconnect even while the session reads no frames. Without this branch, a waiting
+                // `ReceiveItems` request could lease an item to a client that is gone.
                 () = self.outbound.closed() => return Err(End::Client),
                 answers = self.pending_replies.next() => match answers {
                     Ok(answers) => self.answer(answers).await?,
@@ -198,15 +201,15 @@ impl Session {
                 },
                 () = reached(paused_until), if paused_until.is_some() => self.paused_until = None,
                 () = wake.notified(), if !self.subscriptions.is_pending() => self.subscriptions.woken(),
-                // Only wait until an event frame can be queued. The permit is dropped at once, and the next iteration
-                // acquires it again to send the event.
+                // This branch only waits until the outgoing queue has space for events. The branch drops its permit at
+                // once. The next loop iteration acquires a new permit and sends the events.
                 _ = self.outbound.place(), if self.subscriptions.is_pending() && !sent_events => {}
                 () = tokio::task::consume_budget(), if sent_events => {}
             }
         }
     }
 
-    /// Handles a frame and any further frames that are already available, so that they share a log entry.
+    /// Handles a frame and any further frames that have already arrived, so that their writes share one Raft log entry.
     async fn handle_available_frames(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
         self.ctx.leading.presence.renew(self.at.session);
         self.take(first).await?;
@@ -255,12 +258,14 @@ impl Session {
                 self.pending_replies.read(sequence, read);
             }
             Ok(Admitted::Receive(receive)) => {
-                // Queue the earlier frames first, so that the receive sees the session's own sends.
+                // Propose the writes of earlier frames first, so that this request can receive items that the session
+                // has just sent.
                 self.queue_batched_commands().await?;
                 self.receives.push(self.run_receive(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
-            // Send this error as an ordinary reply that contains a status. Passing it as `Err` would end the stream.
+            // Report the unknown outcome in an ordinary reply that contains an error status. Passing the error as `Err`
+            // would end the stream.
             Ok(Admitted::OutcomeUnknown) => {
                 self.known(sequence, Ok(Body::Status(Fault::outcome_unknown().into()))).await?
             }
@@ -308,7 +313,8 @@ impl Session {
                     Err(fault) => self.send_subscription_end(subscription, fault).await,
                 }
             }
-            // A gateway that resumes the session re-attaches the session's participant.
+            // A gateway that resumes a session repeats the session's `AttachParticipant` request, without a sequence
+            // number.
             body @ Asked::AttachParticipant(_) => match self.admit(Sequence(0), body).await {
                 Ok(_) => Ok(()),
                 Err(fault) => self.send_subscription_end(0, fault).await,
@@ -348,7 +354,7 @@ impl Session {
         self.gathered_bytes += bytes;
     }
 
-    /// Queues a reply that needs no further work. It is sent after the replies to all earlier frames.
+    /// Queues a reply whose result is already known. The reply is sent after the replies to all earlier frames.
     async fn known(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         self.queue_batched_commands().await?;
         self.pending_replies.known(sequence, result);
@@ -438,8 +444,9 @@ impl Session {
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
             let mut result = receive.await;
-            // A receive that returns no items has written nothing, so it needs a read barrier like any other read.
-            // `read_then_wait_for_events` explains why.
+            // A request to receive queue items writes nothing to the Raft log if it returns no items. The empty result
+            // is therefore only a read, and needs a read barrier. `read_then_wait_for_events` explains why reads need
+            // the barrier.
             if has_followed
                 && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await

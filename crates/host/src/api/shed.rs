@@ -1,8 +1,9 @@
 //! Middleware for a host's unary calls: load shedding, then a concurrency limit, then the service.
 //!
-//! Load shedding is the outermost layer, so that a call above the limit is rejected at once; if it waited, its answer
-//! would come too late to be useful. The limit bounds the memory held by calls in progress. A server stream counts only
-//! until it is opened; open streams and sessions have their own limits.
+//! Load shedding is the outermost layer, so a call above the concurrency limit is rejected at once. A call that waited
+//! instead would be answered too late to be useful. The concurrency limit bounds the memory held by calls in progress.
+//! A server stream counts against the limit only while it is being opened. Open streams and sessions have their own
+//! limits.
 
 use std::convert::Infallible;
 use std::future::Future;

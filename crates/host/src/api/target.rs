@@ -1,4 +1,4 @@
-//! The kinds of resources that field 1 of a request can name.
+//! The kinds of resources, such as rooms, queues and documents, that a request can name in its first protobuf field.
 
 use conclave_proto::resource::{DocumentResource, EntryPath, ParticipantPath, QueuePath, RoomPath};
 use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomName};
@@ -8,10 +8,10 @@ use crate::scope::Resource;
 
 /// A resource inside a room, or the room itself.
 pub trait Target: Sized + Send + Sync {
-    /// Splits a resource name into its room and the resource.
+    /// Splits a resource name into the room's name and the resource within that room.
     fn parse(name: &str) -> Result<(RoomName, Self), Fault>;
 
-    /// Returns the resource that a scope is checked for.
+    /// Returns the resource on which the caller's token must grant the method's scope (permission).
     fn resource(&self) -> Resource<'_> {
         Resource::Room
     }

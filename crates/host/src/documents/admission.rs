@@ -1,11 +1,13 @@
-//! Checks a pushed update before it is proposed: validates its encoding, compares its clocks with the document's, and
-//! records it as in flight.
+//! Checks a pushed update before the leader proposes it. The leader validates the update's encoding and compares the
+//! update's clocks with the document's state vector. An update that passes is recorded as in flight (proposed but not
+//! yet applied).
 //!
-//! Every update is validated before it reaches the log, because every replica and every reader of the document merges
-//! it. The input is untrusted, so large updates are validated on the worker pool.
+//! An invalid update must never reach the log, because every replica and every reader of the document would merge it.
+//! Updates are untrusted input and can be slow to validate, so large updates are validated on the worker pool.
 //!
-//! A refusal that depends on stored state is sent only after a read barrier and a second check. Without the barrier, a
-//! deposed leader could refuse a valid update because its own state is outdated. The client would then discard content.
+//! Before the leader refuses an update because of stored state, it confirms its leadership with a read barrier and
+//! checks again. Without the barrier, a deposed leader with outdated state could refuse a valid update. A wrong refusal
+//! would make the client discard content.
 
 use std::sync::Arc;
 
@@ -22,16 +24,18 @@ use super::paths::Documents;
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
-/// Maximum size of an update that is validated inline. Validation takes 2 us for a keystroke and 0.1 ms for the densest
-/// update of this size (1 ms for 16 KiB), about the cost of a round trip to the worker pool.
+/// Maximum size of an update that is validated directly instead of on the worker pool. Validating one keystroke takes 2
+/// us. The slowest update of this size takes 0.1 ms, which is about the cost of a round trip to the worker pool. The
+/// slowest update of 16 KiB takes 1 ms.
 const INLINE_BYTES: usize = 2 << 10;
 
 impl Documents {
-    /// Validates an update and records it as in flight. A small update that the document can accept is handled without
-    /// yielding.
+    /// Validates an update and records it as in flight (proposed but not yet applied). For a small update that the
+    /// document can accept, the future completes without yielding.
     ///
-    /// `create` controls whether a missing document is created. By default it is, unless the update is a copy of a
-    /// document that was deleted or renamed from this path.
+    /// `create` controls whether a missing document is created. If `create` is `None`, a missing document is created,
+    /// with one exception. An update is refused if it is a copy of a document that was deleted or renamed away from
+    /// this path.
     pub async fn admit(
         &self,
         shard: &Shard,
@@ -115,8 +119,8 @@ struct StoredDocumentAtPath<'a> {
 impl StoredDocumentAtPath<'_> {
     /// True if the update would recreate a document that was deleted or renamed from this path.
     fn would_recreate_document(&self, update: &UpdateClocks) -> Result<bool, TableError> {
-        // An update can create a document only if it starts at clock 0 for each of its Yjs clients. Most updates do
-        // not, and need no further check.
+        // An update can create a document only if it starts at clock 0 for each of its Yjs clients. Most updates start
+        // at a later clock and need no further check.
         if update.added.iter().any(|added| added.from > 0) || self.document()?.is_some() {
             return Ok(false);
         }
@@ -138,7 +142,8 @@ impl Stored for StoredDocumentAtPath<'_> {
         read::document_clock(&self.shard.tables(), self.shard.group_id(), self.room, document, client)
     }
 
-    /// Returns the size of the compacted base plus the later updates, which is what a new reader downloads.
+    /// Returns the size of the document's compacted state plus its later updates. A new reader downloads this many
+    /// bytes.
     fn bytes(&self, document: DocumentNumber) -> Result<u64, TableError> {
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
         let Some(view) = read::document_by_number(&tables, group, self.room, document)? else { return Ok(0) };
@@ -149,8 +154,9 @@ impl Stored for StoredDocumentAtPath<'_> {
     }
 }
 
-/// Guard for an update that is proposed but not yet applied. Dropping it before the outcome is known discards the
-/// leader's cached state vector of the document. The vector is reloaded once no update is in flight.
+/// Guard for an update that is proposed but not yet applied. If the guard is dropped before the update's outcome is
+/// known, the leader discards its cached state vector of the document. The leader reloads the state vector once no
+/// proposed update of the document is pending.
 #[derive(Debug)]
 #[must_use = "dropping it says that the outcome is not known"]
 pub struct InFlightUpdate {

@@ -1,31 +1,31 @@
-//! Tracks the admitted vector: the state vector that a document will have once all proposed updates are applied.
+//! Tracks the state vector that a document will have once all proposed updates are applied.
 //!
-//! A client sends its next update before the previous one is acknowledged. Each update is therefore compared with the
-//! stored clocks plus those of the updates in flight. This check only keeps useless updates out of the log. The state
-//! machine makes the final decision when it applies an update.
+//! A client sends its next update before the previous update is acknowledged. The leader therefore checks each update
+//! against the stored clocks plus the clocks of the updates in flight (proposed but not yet applied). This check only
+//! keeps useless updates out of the log. The state machine makes the final decision when it applies an update.
 //!
 //! ```text
 //! Unknown -- used while nothing is in flight: read from the tables --> Known
 //! Known -- a proposal fails, the path's document changes, too many clients --> Unknown
 //! ```
 //!
-//! While the vector is unknown and updates are in flight, every update is proposed. Once none is in flight, the vector
-//! is reloaded from the tables.
+//! While the state vector is unknown and updates are in flight, the leader proposes new updates without checking their
+//! clocks. Once no update is in flight, the leader reloads the state vector from storage.
 //!
-//! Invariant: while the vector is known, each of its clocks is at least what the stored clock will be after all
-//! accepted updates are applied.
+//! Invariant: a known state vector is never behind. Each of its clocks is at least what the stored clock will be after
+//! all accepted updates are applied.
 
 use std::collections::HashMap;
 
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES};
 use conclave_types::{DocumentNumber, Fit, UpdateClocks, YjsClient};
 
-/// Maximum number of Yjs client clocks cached per document; usually only a few clients write at the same time. Above
-/// the limit the cache is cleared, and clocks must be read from storage again. Until no update is in flight, updates
-/// are then proposed without checking their clocks.
+/// Maximum number of Yjs client clocks that the leader caches per document. Usually only a few clients write at the
+/// same time. Above the limit, the leader clears the cache. The leader can reload the clocks from storage only when all
+/// proposed updates have finished. Until the reload, the leader proposes updates without checking their clocks.
 const MAX_CLOCKS: usize = 256;
-/// Number of bytes by which a document may exceed its size limit through updates that only delete content. Such updates
-/// take space until the next document compaction. The allowance fits two updates of maximum size.
+/// Number of bytes by which a document may exceed its size limit through updates that only delete content. Even these
+/// updates take up space until the document is next compacted. The value allows two updates of maximum size.
 const MAX_DELETION_BYTES: u64 = 2 * MAX_UPDATE_BYTES as u64;
 
 /// Read access to the stored state of the document at one path.
@@ -43,16 +43,16 @@ pub trait Stored {
 /// Result of the leader's check whether an update may be proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The update may be proposed, and now counts as in flight.
+    /// The leader may propose the update. The update now counts as in flight (proposed but not yet applied).
     Propose,
-    /// The update depends on content that is neither stored nor in flight.
+    /// The update depends on content that is neither stored nor part of a proposed update.
     Gap,
     /// The document would grow to `bytes`, which exceeds its limit.
     TooLarge { bytes: u64 },
 }
 
-/// State of one document path on the leader: its state vector including proposed updates, and the number and size of
-/// the updates in flight.
+/// The leader's record of the updates that it has accepted for one document path. Holds the document's state vector,
+/// which includes proposed updates. Also counts the updates and bytes that are proposed but not yet applied.
 #[derive(Debug, Default)]
 pub struct Admitted {
     known: Option<Known>,
@@ -62,7 +62,8 @@ pub struct Admitted {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// None while the document is missing; an update in flight may create it.
+    /// `None` while no document exists at the path. An update that is proposed but not yet applied may create the
+    /// document.
     document: Option<DocumentNumber>,
     clocks: HashMap<YjsClient, u64>,
     stored_bytes: u64,
@@ -102,9 +103,9 @@ impl Admitted {
         Ok(Verdict::Propose)
     }
 
-    /// True if a document at its size limit may still accept the update. The update must insert no new content. If it
-    /// deletes content, it is stored, so the document must stay within the extra bytes allowed for deletions. Otherwise
-    /// it is a duplicate and is not stored.
+    /// True if a document at its size limit may still accept the update. The update must insert no new content. An
+    /// update that deletes content is stored, so it must fit in the `MAX_DELETION_BYTES` allowed above the limit. An
+    /// update that neither inserts nor deletes is a duplicate and takes no space.
     fn is_allowed_at_size_limit<S: Stored>(
         &mut self,
         update: &UpdateClocks,
@@ -364,8 +365,8 @@ mod tests {
             check_update(&mut admitted, &insertion, &tables),
             Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 }
         );
-        // A failed proposal discards the cached state vector. The full document must still accept and refuse the same
-        // updates.
+        // A failed proposal discards the cached state vector. Without the cache, the document at its size limit must
+        // still accept and refuse the same updates.
         admitted.failed(10);
         for update in [&deletion, &answer, &adds(1, 0, 9)] {
             assert_eq!(check_update(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
@@ -406,9 +407,9 @@ mod tests {
         Push {
             update: UpdateClocks,
         },
-        /// The oldest update in flight is applied.
+        /// The oldest of the proposed but unapplied updates is applied.
         Apply,
-        /// The newest update in flight is lost.
+        /// The most recently proposed update is lost before it is applied.
         Lose,
         /// The document is replaced by an empty one.
         Replace,

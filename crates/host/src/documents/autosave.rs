@@ -1,12 +1,13 @@
-//! Creates document versions automatically on the leader while documents are edited.
+//! Saves document versions automatically on the leader while documents are edited.
 //!
-//! The first edit of a document starts an interval. At its end a version is saved, and the next edit starts a new
-//! interval. So a short burst of edits gets one version, continuous editing gets one per interval, and an unedited
-//! document costs nothing.
+//! The first edit of a document starts a timer. When the timer fires, the leader saves a version, and the next edit
+//! starts a new timer. A short burst of edits therefore gets one version, and continuous editing gets one version per
+//! interval. An unedited document costs nothing.
 //!
-//! Every replica tracks edited documents, because any may become leader. The tracking is in memory only: after all
-//! replicas restart, a document gets its next version one interval after its next edit. A leader's record may be
-//! outdated, so it first checks for unsaved updates ([`has_no_unsaved_updates`]).
+//! Every replica tracks which documents were edited, because any replica may become the leader. The list of edited
+//! documents exists only in memory. After all replicas restart, a document gets its next version one interval after its
+//! next edit. The list may also name a document that has been saved since, so the leader checks for unsaved updates
+//! before it saves a version ([`has_no_unsaved_updates`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,8 +70,8 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
     }
 }
 
-/// True if no update was pushed since the newest version. The state machine checks this too; checking here avoids a
-/// needless log entry.
+/// True if no update was pushed since the document's newest saved version. The state machine repeats this check.
+/// Checking before the proposal avoids a needless log entry.
 fn has_no_unsaved_updates(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
     let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))

@@ -1,12 +1,16 @@
 //! Distributes Yjs awareness, such as cursor positions in a document. The leader keeps the latest payload of each
-//! sender, called a source, for clients that open the document later. Payloads are kept in memory, never on disk.
+//! sender, for clients that open the document later. The code calls a sender a source. Payloads are kept in memory,
+//! never on disk.
 //!
-//! In a session the source is the session, so two editor windows of one participant are separate sources. In a unary
-//! call the source is the participant. A session's awareness is removed when the session ends cleanly. A broken stream
-//! removes nothing, because the session may resume; if it does not, its awareness expires. After a document is renamed,
-//! awareness that was sent earlier still names the old path.
+//! For awareness sent in a session, the source is the session. Two editor windows of one participant are therefore
+//! separate sources. For awareness sent in a unary call, the source is the participant.
 //!
-//! Events are published under the lock, so that viewers see each source's payloads in order.
+//! A session's awareness is removed when the session ends cleanly. A broken stream removes no awareness, because the
+//! session may resume. The awareness of a session that never resumes expires. After a document is renamed, awareness
+//! that was sent earlier still names the old path.
+//!
+//! The leader holds the lock on the awareness state while it publishes, so subscribers see each source's payloads in
+//! order.
 
 mod sources;
 
@@ -32,18 +36,18 @@ use sources::{Source, Sources};
 pub struct Awareness {
     time: Arc<ShardTime>,
     shown: Mutex<Showing>,
-    /// Wakes the background task when work is due before its current deadline.
+    /// Wakes the task that publishes removed and expired awareness, when there is work before the task's timer fires.
     due: Notify,
 }
 
 #[derive(Default)]
 struct Showing {
     sources: Sources<Shown>,
-    /// Removed sources whose removal has not yet been published to viewers.
+    /// Awareness that was removed, but whose removal subscribers have not been told about yet.
     gone: Vec<(Source, Shown)>,
 }
 
-/// The latest awareness of one source.
+/// The latest awareness of one sender, such as one editor window.
 #[derive(Clone)]
 struct Shown {
     path: DocumentPath,
@@ -57,7 +61,8 @@ impl Awareness {
         Awareness { time, shown: Mutex::default(), due: Notify::new() }
     }
 
-    /// Returns a document's current awareness. The result may include events that a listener also receives later.
+    /// Returns a document's current awareness, as events. A subscriber may receive some of the same events again as
+    /// live events.
     pub fn snapshot(&self, room: RoomUid, document: DocumentNumber) -> Vec<Arc<PublishedEvent>> {
         let now = self.time.stamp();
         let shown = self.shown.lock();
@@ -82,8 +87,8 @@ impl Awareness {
         self.shown.lock().sources.forget_room(room);
     }
 
-    /// Passes a payload on to all streams that have the document open, and returns their number. An empty payload says
-    /// that the sender has left the document.
+    /// Forwards an awareness payload to all streams that have the document open, and returns the number of those
+    /// streams. An empty payload means that the sender has left the document.
     pub fn send(
         &self,
         hub: &Hub,
@@ -97,7 +102,8 @@ impl Awareness {
         self.show(hub, source, path, sender, session, payload)
     }
 
-    /// Publishes a payload and returns how many streams it was handed to.
+    /// Publishes an awareness payload to the document's subscribers. Returns the number of subscribers that were given
+    /// the payload.
     fn show(
         &self,
         hub: &Hub,
@@ -111,7 +117,8 @@ impl Awareness {
         let (leaves, bytes) = (payload.is_empty(), payload.len());
         let event = Arc::new(published(now, source, &path, participant, session, payload));
         let mut showing = self.shown.lock();
-        // Publish pending removals first, because they happened before this payload.
+        // First publish the removals of awareness that are still unannounced, because they happened before this payload
+        // was sent.
         showing.publish_removals(hub, now);
         if leaves {
             showing.sources.hide(source);
@@ -129,7 +136,7 @@ impl Awareness {
         hub.publish(room, Channel::Document(document), [event])
     }
 
-    /// Publishes removals and expiries, and returns the time of the next expiry check.
+    /// Tells subscribers about awareness that was removed or has expired. Returns the time of the next expiry check.
     fn publish_removals_and_expiries(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         let mut showing = self.shown.lock();
@@ -140,7 +147,8 @@ impl Awareness {
         showing.sources.next()
     }
 
-    /// Publishes removals and expiries to viewers until this future is dropped.
+    /// Tells a document's subscribers whenever a sender's awareness is removed or expires. Runs until the future is
+    /// dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
             let next = self.publish_removals_and_expiries(hub);
@@ -200,8 +208,8 @@ fn source_number(session: Option<SessionId>, participant: &ParticipantName) -> u
     match session {
         Some(session) => session_number(session),
         None => {
-            // The hash need not be the same on other hosts or in other releases, because awareness exists only in this
-            // leader's memory.
+            // The hash may differ between hosts and between releases, because awareness exists only in this leader's
+            // memory.
             let mut hasher = DefaultHasher::new();
             participant.as_str().hash(&mut hasher);
             hasher.finish()

@@ -1,12 +1,14 @@
 //! Applies edits from clients that have no CRDT library: the leader generates the Yjs update for them.
 //!
-//! In Yjs, a client id and clock must never identify two different updates. The leader therefore picks a new random
-//! client id for each document and period of leadership, and makes one change per document at a time. If the outcome of
-//! a change is unknown, its client id is not used again.
+//! In Yjs, a client id and clock must never identify two different updates. Three rules ensure this:
 //!
-//! A client id is used for one document only. The room recognizes copies of deleted or renamed documents by the clients
-//! that wrote to them ([`conclave_room::read::is_copy_of_former_document`]). If two documents shared a client, an old
-//! copy of one would count as a copy of the other.
+//! - The leader picks a new random Yjs client id for each document and each period of leadership.
+//! - The leader makes one edit per document at a time.
+//! - If the leader does not learn whether an edit was applied, it stops using that edit's Yjs client id.
+//!
+//! Two documents never share one of these Yjs client ids. The room recognizes a copy of a deleted or renamed document
+//! by the Yjs client ids in the copy ([`conclave_room::read::is_copy_of_former_document`]). With a shared id, the room
+//! would mistake an old copy of one document for a copy of the other.
 
 use std::sync::Arc;
 
@@ -26,7 +28,7 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 
-/// A requested change and the document that it applies to.
+/// An edit that a client asks the leader to make, and the document to edit.
 pub struct ChangeRequest {
     pub room: RoomUid,
     pub path: DocumentPath,
@@ -35,8 +37,8 @@ pub struct ChangeRequest {
     pub change: Change,
 }
 
-/// A change that is being proposed. It blocks other changes of the document until it is dropped. If it is dropped
-/// before its outcome is known, its Yjs client id is discarded.
+/// An edit that the leader is proposing. No other edit of the document can start until this value is dropped. If the
+/// value is dropped before the edit's outcome is known, the leader stops using the edit's Yjs client id.
 pub struct PendingChange {
     pub operation: conclave_room::Operation,
     pushing: Option<InFlightUpdate>,
@@ -79,7 +81,8 @@ pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: Change
     let (bytes, client) = (whole.header()?.bytes(), client(&mut writer, found.number)?);
     let update = shard.workers().load(bytes, move || update(&whole, client, &change)).await??;
     let Some(update) = update else { return Ok(Prepared::Same(found.revision.0)) };
-    // The document exists now. If it is deleted before the update is applied, the update must not recreate it.
+    // The document exists at this point, so pass `create = false`. If the document is deleted before the update is
+    // applied, the update must not recreate it.
     let (operation, pushing) = leading.documents.admit(shard, room, path, Some(false), author, update).await?;
     Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer })))
 }
@@ -96,8 +99,8 @@ fn update(whole: &DocumentReader, client: YjsClient, change: &Change) -> Result<
     })
 }
 
-/// Returns the Yjs client id with which the leader edits this document. Picks a new random id if the id last used at
-/// this path was for another document. Ids have 32 bits, as in Yjs.
+/// Returns the Yjs client id with which the leader edits this document. If the id last used at this path belongs to
+/// another document, this function picks a new random id. Ids have 32 bits, as in Yjs.
 pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<YjsClient, Fault> {
     if let Some(known) = writer.as_ref().filter(|known| known.document == document) {
         return Ok(known.client);

@@ -1,16 +1,19 @@
-//! Compacts documents and removes the leftover data of deleted ones, locally on this replica.
+//! Compacts documents and removes the leftover data of deleted documents, locally on this replica.
 //!
-//! Every replica does this independently; nothing is proposed. A document's base (its compacted state) and its later
-//! updates are read from one snapshot of the store and merged on the worker pool. The result replaces the old base in
-//! one write between two applied entries ([`conclave_raft::Group::write_local`]). That write is skipped if the base's
-//! metadata has changed meanwhile. The document's content stays the same, so no event is published.
+//! Every replica compacts independently, without the Raft log. The compactor reads a document's compacted state and its
+//! later updates from one snapshot of the store, and merges them on the worker pool. The result replaces the old
+//! compacted state in one write between two applied log entries ([`conclave_raft::Group::write_local`]). The compactor
+//! skips that write if the metadata of the compacted state changed during the merge. Compaction does not change the
+//! document's content, so no event is published.
 //!
-//! Crash safety: nothing changes before the write, and the write is one batch. A crash after it loses only the
-//! in-memory list of documents to check, and later updates fill that list again. Leftover data is found by a scan,
-//! called a sweep. It runs again when the shard starts, which completes an interrupted sweep.
+//! A crash cannot leave a document half compacted, because the only write is one atomic batch. A crash loses only the
+//! in-memory list of documents to check, and later updates fill that list again. A scan, called a sweep, finds the
+//! leftover data of deleted documents. A sweep runs whenever the shard starts, and finishes the work of any interrupted
+//! sweep.
 //!
-//! Limits: one document at a time per shard, one per core of the host, and each document at most once per
-//! [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, which only makes it larger to send.
+//! A shard compacts one document at a time, and a host compacts at most one document per core. Each document is
+//! compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, so readers only
+//! have more to download.
 
 mod compaction;
 mod sweep;
@@ -27,13 +30,13 @@ use crate::shard::Shard;
 
 use compaction::{Compacted, compact};
 
-/// Minimum time between two compactions of a document, or between two scans for the data of deleted documents. Requests
-/// in between are coalesced.
+/// Minimum time between two compactions of a document, or between two scans for the data of deleted documents. All
+/// requests that arrive during this time are served by one later run.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of documents whose failed compaction is remembered.
 const MAX_FAILED: usize = 1_024;
 
-/// Compacts and sweeps until it is dropped.
+/// Compacts documents and removes the leftover data of deleted documents. Runs until the future is dropped.
 pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     let mut compactor = Compactor { shard, clock, cooldowns: BTreeMap::new(), failed: HashMap::new() };
     compactor.sweep().await;
@@ -48,14 +51,15 @@ pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     }
 }
 
-/// A rate-limited unit of work.
+/// A job of the document compactor that runs at most once per [`MIN_INTERVAL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
     Compact(DocumentKey),
     Sweep,
 }
 
-/// A task's cooldown: its end on the monotonic clock, and whether the task was requested again meanwhile.
+/// The pause after a task has run. `until` is the end of the pause on the monotonic clock. `wanted` is true if the task
+/// was requested again during the pause.
 #[derive(Debug, Clone, Copy)]
 struct Cooldown {
     until: Duration,
@@ -65,7 +69,7 @@ struct Cooldown {
 struct Compactor {
     shard: Arc<Shard>,
     clock: Arc<dyn Clock>,
-    /// Cooldowns of the tasks that ran within the last [`MIN_INTERVAL`].
+    /// The tasks that ran within the last [`MIN_INTERVAL`], each with the time at which it may run again.
     cooldowns: BTreeMap<Task, Cooldown>,
     /// Documents whose compaction failed, with their update count at that time.
     failed: HashMap<DocumentKey, u64>,
@@ -94,7 +98,8 @@ impl Compactor {
         }
     }
 
-    /// Removes expired cooldowns and returns the tasks that were requested during them.
+    /// Removes the cooldowns that have ended. Returns the tasks that were requested during those cooldowns and may now
+    /// run.
     fn expired(&mut self, now: Duration) -> Work {
         let mut work = Work::default();
         self.cooldowns.retain(|task, rest| {
@@ -111,7 +116,8 @@ impl Compactor {
         work
     }
 
-    /// Returns true and starts a cooldown if the task may run now. Otherwise defers it to the end of its cooldown.
+    /// If the task's pause since its last run has ended, starts a new pause and returns true. If the pause has not
+    /// ended, defers the task to the end of the pause and returns false.
     fn try_start(&mut self, task: Task) -> bool {
         let now = self.clock.monotonic();
         match self.cooldowns.get_mut(&task) {
@@ -132,8 +138,8 @@ impl Compactor {
             Ok(None) => return,
             Err(reason) => return error!(shard = self.shard.id().0, %reason, "cannot check a document's update count"),
         };
-        // After a failed compaction, retry only once the number of updates has doubled. The data that could not be
-        // merged is still there, so an earlier retry would probably fail too.
+        // After a failed compaction, retry only once the document has twice as many updates. The data that could not be
+        // merged is still in the document, so an earlier retry would probably fail again.
         if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.try_start(Task::Compact(key)) {
             return;
         }

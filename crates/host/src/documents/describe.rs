@@ -16,11 +16,11 @@ use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};
 
-/// Number of documents read per step while a page is filled.
+/// Number of documents that `ListDocuments` reads from storage at a time while it fills a page.
 const LIST_STEP: usize = 1_000;
 
-/// Returns a document, or one value in it, as JSON, either current or at a version. The document must be loaded, so
-/// this runs on the worker pool.
+/// Returns a document, or one value in it, as JSON. The content is either the current one or that of a saved version.
+/// Generating JSON requires loading the whole document, so the work runs on the worker pool.
 pub async fn describe(
     shard: &Shard,
     room: RoomUid,

@@ -1,4 +1,5 @@
-//! Tracks documents that await an automatic version. Every replica does so, because any may become leader.
+//! Tracks edited documents for which a version must still be saved automatically. Every replica tracks these documents,
+//! because any replica may become the leader.
 
 use std::collections::HashMap;
 
@@ -9,10 +10,12 @@ use tokio::sync::Notify;
 
 use crate::documents::marks::DocumentKey;
 
-/// Maximum number of tracked documents. At the limit all are dropped, and each is tracked again from its next edit.
+/// Maximum number of edited documents that are tracked for automatic versions. At the limit, the replica forgets all of
+/// these documents. A forgotten document is tracked again after its next edit.
 const MAX_EDITED: usize = 16_384;
 
-/// Documents edited since their last version, each with the log timestamp of its first such edit.
+/// Documents that were edited since their last saved version. Each document has the log timestamp of its first unsaved
+/// edit.
 #[derive(Debug, Default)]
 pub struct Edited {
     documents: Mutex<HashMap<DocumentKey, Timestamp>>,

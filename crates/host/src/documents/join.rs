@@ -1,8 +1,8 @@
 //! Computes the updates that a client is missing when it opens a document.
 //!
-//! The answer is read from one view of the store: this replica's compacted base, the later updates, and the clocks of
-//! both. No Yjs document is loaded; the base is diffed against the client's state vector, and updates are sent whole. A
-//! small document is handled inline, a larger one on the worker pool.
+//! This replica's compacted state of the document, the later updates, and their clocks are all read from one snapshot
+//! of the store. No Yjs document is loaded. The client gets the part of the compacted state that its state vector
+//! lacks, and each missing update whole. A small document is handled directly, and a larger one on the worker pool.
 
 use std::sync::Arc;
 
@@ -24,9 +24,9 @@ const INLINE_BYTES: u64 = 32 << 10;
 /// The part of a document that a client already has.
 #[derive(Debug, Clone)]
 pub enum ClientState {
-    /// The content described by this state vector; empty if the client has nothing.
+    /// The client has the content that this state vector describes. The vector is empty if the client has nothing.
     Vector(Clocks),
-    /// Everything up to this revision of the room.
+    /// The client has all updates up to this revision of the room.
     After(Revision),
 }
 
@@ -43,14 +43,17 @@ pub struct MissingUpdates {
 
 #[derive(Debug)]
 pub struct MissingUpdate {
-    /// Revision of the push. For a compacted state, the last revision that it includes.
+    /// Revision at which the update was pushed. For a document's compacted state, the revision of the newest update in
+    /// that state.
     pub revision: Revision,
     pub time: Timestamp,
-    /// The author; `None` for a compacted state.
+    /// The participant that pushed the update. `None` if the update is the document's compacted state, which merges
+    /// many updates.
     pub participant: Option<ParticipantName>,
     pub session: Option<SessionId>,
     pub update: Bytes,
-    /// True if this is the document's compacted base, or the missing part of it, rather than one pushed update.
+    /// True if `update` is the document's compacted state, or the part of that state that the reader is missing. False
+    /// if `update` is a single pushed update.
     pub state: bool,
 }
 
@@ -68,7 +71,7 @@ pub async fn join(
     shard.workers().request(move || whole.joined(&have)).await?
 }
 
-/// One document in one view of the store.
+/// Reads one document from one consistent snapshot of the store.
 pub struct DocumentReader {
     pub view: Arc<dyn EngineView>,
     pub group: GroupId,

@@ -9,8 +9,8 @@ use crate::faults::{self, Fault};
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
-/// Returns the document at a path, creating it if it is missing and `create` is set. Confirms leadership with a read
-/// barrier before it reports "not found", because a deposed leader may not know the newest documents.
+/// Returns the document at a path. Creates a missing document if `create` is set. A deposed leader may not know the
+/// newest documents, so this function confirms leadership with a read barrier before it reports "not found".
 pub async fn open(
     shard: &Shard,
     leading: &LeaderState,
@@ -34,7 +34,7 @@ pub async fn open(
     } else {
         shard.read_barrier().await?;
     }
-    // The document may have been deleted or renamed concurrently.
+    // This lookup can still fail, because another request may have just deleted or renamed the document.
     find(shard, room, path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))
 }
 

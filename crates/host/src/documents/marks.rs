@@ -1,8 +1,9 @@
-//! Collects work for the document compactor from applied entries.
+//! Finds work for the document compactor in applied log entries.
 //!
-//! This runs for every update on the thread that applies log entries, so it only counts updates and bytes. Once a
-//! document has accumulated enough, it is marked, and the compactor checks its stored data. A mark can be lost by a
-//! restart, or because too many documents are marked. Later updates then mark the document again.
+//! This code runs for every update on the thread that applies log entries, so it only counts updates and bytes. When a
+//! document has collected enough new updates or bytes, the document is marked for the compactor to check. The marks are
+//! lost in a restart, and a document is not marked if too many others are. In both cases, later updates mark the
+//! document again.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,16 +12,17 @@ use conclave_types::{DocumentNumber, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Number of new updates after which the compactor checks whether a document needs compaction. It is at most an eighth
-/// of the number that triggers a compaction.
+/// Number of new updates after which the compactor checks whether a document needs compaction. This number is at most
+/// an eighth of the update count at which a document is compacted.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
-/// Maximum number of documents that are tracked for the compactor. Further documents are ignored.
+/// Maximum number of documents whose new updates are counted, and of documents that wait for the compactor. At the
+/// first limit, all counts are reset. At the second limit, no further document is added.
 const MAX_MARKED: usize = 16_384;
 
 pub type DocumentKey = (RoomUid, DocumentNumber);
 
-/// Pending compaction and sweep requests of one replica.
+/// One replica's pending requests to compact documents and to remove the leftover data of deleted documents.
 #[derive(Debug, Default)]
 pub struct Marks {
     marked: Mutex<Marked>,
@@ -45,7 +47,8 @@ struct Count {
 pub struct Work {
     /// Documents that may have enough updates to be compacted.
     pub ripe: HashSet<DocumentKey>,
-    /// True if deleted documents or versions may have left local data to remove.
+    /// True if the compactor must scan this replica for leftover data, for example after a document or version was
+    /// deleted.
     pub dropped: bool,
 }
 
@@ -56,8 +59,8 @@ impl Work {
 }
 
 impl Marks {
-    /// Records the work that `effects` create for the compactor. Their log entries must be applied and readable in the
-    /// store.
+    /// Records the work that `effects` create for the compactor. The log entries that caused the effects must already
+    /// be applied and readable in the store.
     pub fn mark(&self, effects: &[Effect]) {
         let mut marked = None;
         let mut is_work = false;
@@ -89,8 +92,8 @@ impl Marks {
         }
     }
 
-    /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced,
-    /// which may have made any of its compacted documents obsolete.
+    /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced.
+    /// The new state may make any locally compacted document obsolete.
     pub fn request_sweep(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();

@@ -1,9 +1,10 @@
-//! Splits a document's JSON text into pages when it is too large for one response.
+//! Splits a document's JSON text into pages when the text is too large for one response.
 //!
-//! All pages come from one revision of the document, which the page token names. Generating the JSON requires loading
-//! the document, so a host caches the most recently paged JSON until its last page is read. On a cache miss the JSON is
-//! regenerated from the updates up to that revision. If those were compacted with later ones, the reader must start
-//! again.
+//! All pages come from one revision of the document, and the page token names that revision. Generating the JSON
+//! requires loading the whole document. A host therefore caches the JSON that was requested last, until a client reads
+//! its last page. On a cache miss, the host generates the JSON again from the updates up to the token's revision. This
+//! is impossible once a compaction has merged those updates with later ones, and the client must start again at the
+//! first page.
 
 use std::sync::Arc;
 
@@ -14,10 +15,10 @@ use parking_lot::Mutex;
 
 use crate::faults::Fault;
 
-/// Minimum page size, because each page costs one call.
+/// Minimum page size. Each page costs one call, so smaller pages would need too many calls.
 const MIN_PAGE_BYTES: usize = 1 << 10;
-/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. JSON is longer than that
-/// only if it contains many escape sequences. It is then regenerated for each page.
+/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. A document's JSON
+/// exceeds this size only if it contains many escape sequences. The host generates oversized JSON again for each page.
 const MAX_KEPT_BYTES: usize = 64 << 20;
 
 /// The requested part of the JSON.
@@ -90,14 +91,15 @@ fn too_large(bytes: usize) -> Fault {
     Fault { message, ..fault }
 }
 
-/// Returns the error for a page whose revision of the document can no longer be reconstructed.
+/// Returns the error for a request for a later page, when the host can no longer read the document as it was at the
+/// first page.
 pub fn outdated() -> Fault {
     let message =
         "the document has changed since its first page was read: begin again, or save a version and read that";
     Fault::new(ErrorReason::VersionNotFound, message)
 }
 
-/// Cache key: the document state and pointer from which JSON was generated.
+/// Cache key for generated JSON: the document, its version or revision, and the JSON Pointer that selects the value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     pub group: GroupId,
@@ -108,7 +110,7 @@ pub struct Source {
     pub pointer: String,
 }
 
-/// A host's single-entry cache of the most recent JSON that still has unread pages.
+/// A host's cache for the JSON of one document, kept while a client reads that JSON page by page.
 #[derive(Debug, Default)]
 pub struct PagedJsonCache(Mutex<Option<(Source, Arc<str>)>>);
 
@@ -117,7 +119,7 @@ impl PagedJsonCache {
         self.0.lock().as_ref().filter(|(kept, _)| kept == source).map(|(_, json)| json.clone())
     }
 
-    /// Caches the JSON if more pages follow `page`, and evicts it after its last page.
+    /// Caches the JSON if more pages follow `page`. Removes the JSON from the cache if `page` is the last page.
     pub fn follow(&self, source: Source, json: Arc<str>, page: &Page) {
         let mut last = self.0.lock();
         if !page.next_page_token.is_empty() && json.len() <= MAX_KEPT_BYTES {

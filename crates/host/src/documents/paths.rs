@@ -9,25 +9,28 @@ use parking_lot::Mutex;
 
 use super::admitted::Admitted;
 
-/// Maximum number of cached state vectors. At the limit, those with no update in flight are evicted.
+/// Maximum number of cached state vectors. At the limit, the leader evicts the state vector of every document that has
+/// no update waiting to be applied.
 const MAX_PATHS: usize = 1_024;
 
-/// Maximum number of cached Yjs client ids. At the limit, those of documents not being changed are evicted.
+/// Maximum number of cached Yjs client ids that the leader uses for its own edits. At the limit, the leader evicts the
+/// id of every document that it is not editing right now.
 const MAX_WRITERS: usize = 1_024;
 
-/// The Yjs client that the leader uses for server-side edits of a path. `None` after a change whose outcome is unknown.
+/// The Yjs client id under which the leader generates updates for the document at one path. `None` if the leader did
+/// not learn whether its last update was applied.
 pub type Writer = Option<ServerEditClient>;
 
-/// A Yjs client id that the leader uses for server-side edits, and the document that it is used for. Another document
-/// at the same path gets another id.
+/// A Yjs client id that the leader uses for its own edits, and the document that the id belongs to. A later document at
+/// the same path gets a new id.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerEditClient {
     pub(super) document: DocumentNumber,
     pub(super) client: YjsClient,
 }
 
-/// The leader's state for each document path: the state vector that includes proposed updates, and the Yjs client for
-/// server-side edits.
+/// The leader's in-memory state for each document path. One part is the document's state vector, which includes
+/// proposed updates. The other part is the Yjs client id that the leader uses for its own edits.
 #[derive(Debug, Default)]
 pub struct Documents {
     paths: Mutex<Paths>,
@@ -38,8 +41,9 @@ type Writers = HashMap<(RoomUid, DocumentPath), Arc<tokio::sync::Mutex<Writer>>>
 type Paths = HashMap<(RoomUid, DocumentPath), Arc<Mutex<Admitted>>>;
 
 impl Documents {
-    /// Discards the cached state vectors of paths whose document was renamed or deleted. The vectors serve only to
-    /// refuse updates before they are proposed; the state machine makes the final decision.
+    /// Discards the cached state vector of each path whose document was renamed or deleted. The leader uses cached
+    /// state vectors only to refuse updates early. The state machine checks every update again when it applies the
+    /// update.
     pub fn follow(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
@@ -57,7 +61,7 @@ impl Documents {
     }
 
     /// Returns the state vector that the document at `path` will have once its proposed updates are applied. All
-    /// callers share one instance per path.
+    /// callers that pass the same path share the returned value.
     pub(super) fn at(&self, room: RoomUid, path: &DocumentPath) -> Arc<Mutex<Admitted>> {
         let mut paths = self.paths.lock();
         let key = (room, path.clone());
@@ -72,7 +76,8 @@ impl Documents {
         paths.entry(key).or_default().clone()
     }
 
-    /// Returns the lock and Yjs client for server-side edits of a path, shared by all callers.
+    /// Returns the Yjs client id that the leader uses for its own edits of a path, behind a lock that all callers
+    /// share.
     pub(super) fn writer(&self, room: RoomUid, path: &DocumentPath) -> Arc<tokio::sync::Mutex<Writer>> {
         let mut writers = self.writers.lock();
         let key = (room, path.clone());

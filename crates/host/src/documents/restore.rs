@@ -1,11 +1,13 @@
 //! Restores a document to an earlier version by pushing ordinary Yjs updates.
 //!
-//! The leader generates them like other server-side edits ([`super::change`]): with its own Yjs client, one change per
-//! document at a time. The current content is first saved as a version, so that the restore can be undone.
+//! The leader generates these updates in the same way as its other edits ([`super::change`]). It uses its own Yjs
+//! client id, and makes one edit per document at a time. The leader first saves the current content as a version, so
+//! that the restore can be undone.
 //!
 //! A restore that exceeds the update size limit is pushed in parts, and concurrent readers may see a partial result. If
-//! leadership is lost between two parts, retrying the request completes the restore: the remaining work is found by
-//! diffing, and only the last part carries the request id.
+//! leadership is lost between two parts, retrying the request completes the restore. The retry compares the current
+//! content with the version to find the remaining work. Only the last part carries the request id, so a retry never
+//! takes an unfinished restore for a finished one.
 
 use std::sync::Arc;
 
@@ -91,8 +93,8 @@ pub async fn restore(
     let found = find(shard, room, &restoring.path)?;
     let document = found.ok_or_else(|| Fault::document_not_found(restoring.path.as_str()))?;
     let client = client(&mut writer, document.number)?;
-    // Remove the leader's Yjs client id for this path while the restore runs. It is put back for reuse only if all
-    // updates of the restore were applied.
+    // Take the leader's Yjs client id for this path out of the cache while the restore runs. The id returns to the
+    // cache only if all updates of the restore were applied.
     let used = writer.take();
     let response = restoring.run(&document, &wanted, client).await?;
     *writer = used;
@@ -100,8 +102,8 @@ pub async fn restore(
 }
 
 impl RestoreContext<'_> {
-    /// Returns the stored result if this request is a retry. This is checked before anything else, because other
-    /// clients may have edited the document since the first attempt.
+    /// Returns the first attempt's stored result if this request is a retry. The restore checks for a retry before
+    /// anything else, because other clients may have edited the document since the first attempt.
     fn stored_result_of_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
@@ -191,7 +193,8 @@ impl RestoreContext<'_> {
     }
 }
 
-/// Returns the updates that restore the document to `version`, in push order; empty if the content already matches.
+/// Returns the updates that restore the document to `version`, in the order in which they must be pushed. Returns no
+/// updates if the content already matches the version.
 fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
     let (present, past) = (whole.content_at(None)?, whole.content_at(Some(version))?);
     let update = restored(state(&present), state(&past), client).map_err(|error| match error {

@@ -19,8 +19,8 @@ use crate::faults::Fault;
 use crate::fields;
 use crate::shard::{Shard, broken};
 
-/// Builds the operation that creates a version. The version captures the content at apply time, but its recorded size
-/// is the size that this replica sees now.
+/// Builds the operation that saves a version of a document. The version holds the content that the document has when
+/// the operation is applied. The version's recorded size is measured earlier, during this call.
 pub fn admit_create_version(
     shard: &Shard,
     room: RoomUid,
@@ -164,8 +164,9 @@ impl DocumentReader {
         }
     }
 
-    /// Returns the document's compacted state and later updates as of `revision`. Returns `None` if the compacted state
-    /// already includes updates after `revision`, or if this replica has not reached that revision.
+    /// Returns the document's content at `revision`, as a compacted state and the updates after it. Returns `None` if
+    /// this replica has not reached `revision`. Also returns `None` if the compacted state already includes newer
+    /// updates.
     pub fn content_as_of(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;

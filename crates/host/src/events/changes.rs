@@ -1,11 +1,11 @@
-//! Publishes the changes of applied entries to subscribers.
+//! Publishes the changes of applied log entries to subscribers.
 //!
-//! This runs on the thread that applies log entries, so it does as little as possible. It encodes only changes that
-//! have listeners, and encodes each of them once, even if it goes to several event channels. It wakes each listener
-//! once per batch of changes.
+//! This code runs on the thread that applies log entries, so it does as little as possible. Only changes that have
+//! subscribers are encoded. Each change is encoded once, even if several kinds of subscription receive it. Each
+//! subscriber is woken once per batch of changes.
 //!
-//! Cost per change: two lookups if the room has no listeners; otherwise one encoding, one copy of the payload, and one
-//! pointer per channel.
+//! A change in a room without subscribers costs two lookups. Any other change costs one encoding, one copy of the
+//! payload, and one pointer for each event channel that carries the change.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ pub fn publish(hub: &Hub, changes: Vec<Change>) {
             let group = grouped.entry(key).or_insert_with(|| hub.has_listeners(key.0, key.1).then(Vec::new));
             group.is_some().then_some(key)
         });
-        // Both entries are the room's channel if this kind of change has no channel of its own. Publish the change
-        // there only once.
+        // A change is published to the event channel of the whole room and to the channel for its kind of change. For
+        // some kinds, the two channels are the same, and the change must be published only once.
         if heard[0] == heard[1] {
             heard[1] = None;
         }
@@ -87,7 +87,7 @@ fn published(change: &Change) -> impl Iterator<Item = Arc<PublishedEvent>> {
     })
 }
 
-/// Returns the subject of a change, by which listeners filter events.
+/// Returns what a change affects, such as a document path or an entry key. Subscribers filter events by this value.
 pub fn about(kind: &ChangeKind) -> EventSubject {
     match kind {
         ChangeKind::DocumentCreated { path, .. }

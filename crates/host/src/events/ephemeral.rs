@@ -1,17 +1,17 @@
-//! Sends ephemeral messages, which go through the leader's in-memory event hub and are never stored.
+//! Sends ephemeral messages, which pass through the leader's in-memory event hub and are never stored.
 //!
-//! A message costs one encoding and one slot in the hub's ring buffer, regardless of the number of listeners. Each
-//! listener adds one flag check and, if its stream is idle, one wake-up. For example, 4,000 messages of 100 bytes per
-//! second to 100 listeners cost, per second:
+//! A message is encoded once and buffered once, regardless of the number of subscribers. For each subscriber, the hub
+//! checks one flag, and wakes the subscriber's stream if that stream is idle. For example, sending 4,000 messages of
+//! 100 bytes to 100 subscribers costs:
 //!
 //! - 400,000 flag checks of a few ns each, and at most as many wake-ups;
 //! - 4,000 encodings, each of which copies the message twice.
 //!
-//! Each listener's own task copies the 100 bytes into its frame. No lock is held while a listener works. A listener
-//! that does not read costs only its entry in the list of listeners.
+//! Each subscriber's own task copies the 100 bytes into its outgoing frame, without holding a lock. A subscriber that
+//! does not read costs only its entry in the list of subscribers.
 //!
-//! An addressed message reaches only participants that were attached when it was sent. Messages are ordered only per
-//! sender, by the sender's session.
+//! A message with named recipients reaches only the participants that were present in the room when it was sent. The
+//! messages of one session arrive in order. Messages of different senders have no defined order.
 
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ use crate::faults::Fault;
 use crate::scope;
 use crate::shard::leadership::LeaderState;
 
-/// Sends a message to the current listeners: the participants that it names, or all. The sending session is excluded.
+/// Sends an ephemeral message to the participants that the request names, or to all current subscribers if it names
+/// none. The sending session does not receive its own message.
 pub fn send(
     leading: &LeaderState,
     claims: &Claims,
@@ -57,7 +58,8 @@ pub fn send(
     Ok(v1::SendEphemeralResponse { receiver_count: receivers as u32, lane: lane.into(), missing })
 }
 
-/// Resolves recipient names. Returns the audience, the names that are attached, and the names that are not.
+/// Looks up the recipients of a message by name. Returns the audience, the names that are present in the room, and the
+/// names that are absent.
 fn audience(
     leading: &LeaderState,
     room: RoomUid,

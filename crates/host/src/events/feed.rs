@@ -1,16 +1,17 @@
-//! Feeds, each of which delivers a room's events to one subscriber.
+//! Feeds. A feed delivers a room's events to one subscriber.
 //!
-//! A feed first registers with the leader's event hub, which buffers recent events in memory. It then reads the events
-//! after its cursor from storage, sends the `Live` marker, and continues from the hub. If events leave the hub's ring
-//! buffer before the feed has read them, it goes back to storage. A slow subscriber therefore blocks no other: the hub
-//! keeps only its position.
+//! A feed first registers with the leader's event hub, which buffers recent events in memory. Next, the feed reads the
+//! events that the subscriber has missed from storage. The feed sends the `Live` marker to say that the subscriber has
+//! caught up, and continues with events from the hub. If the hub evicts events before the feed has read them, the feed
+//! reads from storage again. The hub therefore keeps only a position for each subscriber, and a slow subscriber never
+//! blocks another.
 //!
-//! The stream pulls one element (a batch of events or a marker) at a time when it has capacity, and a pull never waits.
-//! A pull returns at most 64 KiB of events (or one larger event) and needs a few reads per event. Slow work, such as
-//! reading a large document, runs in a shard task that wakes the stream.
+//! Whenever the subscriber's stream has capacity, it pulls one element (a batch of events or a marker) from the feed. A
+//! pull never waits. A pull returns at most 64 KiB of events, or one larger event, and needs a few reads per event.
+//! Slow work, such as reading a large document, runs in a background task that wakes the stream when it is done.
 //!
-//! Cost of a delivered event: one encoding for all subscribers, plus one pointer and one copy into the outgoing frame
-//! per subscriber. Catching up costs one read and one encoding per event.
+//! A live event is encoded once for all subscribers. Each subscriber adds one pointer and one copy into its outgoing
+//! frame. Catching up costs one storage read and one encoding per event.
 //!
 //! ```text
 //! CatchingUp -- storage has no more --> Live -- unread events evicted --> CatchingUp (no second `Live`)
@@ -88,13 +89,14 @@ enum Kind {
     State(Box<state::StateFeed>),
 }
 
-/// Opens a feed of the events after revision `after`. `wake` is notified whenever [`Feed::next`] may have a new
-/// element.
+/// Opens a feed, which reads one subscription's events after revision `after`. The feed notifies `wake` whenever
+/// [`Feed::next`] may have something new to return.
 pub async fn open(at: FeedContext, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
     open_with_permits(at, subject, after, wake, DocumentPermits::default()).await
 }
 
-/// Opens a feed like [`open`], sharing `turns` with the stream's other feeds to limit their memory use.
+/// Opens a feed like [`open`]. All feeds of one stream share the permits in `turns`, which limit the memory that they
+/// use to load documents.
 pub async fn open_with_permits(
     at: FeedContext,
     subject: Subject,
@@ -147,7 +149,7 @@ pub async fn open_with_permits(
 }
 
 impl Feed {
-    /// Returns the next element if one is ready. An error ends the feed.
+    /// Returns the next batch of events or marker, if one is ready. An error ends the subscription.
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         let next = match &mut self.kind {
             Kind::Room(feed) => feed.next(),
@@ -156,16 +158,17 @@ impl Feed {
             Kind::Participants(feed) => feed.next(),
             Kind::Document(feed) => feed.next(),
             Kind::State(feed) => feed.next(),
-            // Return early, so that a feed of queue deliveries is never marked as live. Replies wait for the events of
-            // live feeds, but need not wait for deliveries, which are not part of the room's history.
+            // Return early, so that a subscription to queue deliveries is never marked as live (caught up). The session
+            // delays replies until live subscriptions have sent their events. Deliveries are not part of the room's
+            // history, so replies need not wait for them.
             Kind::Deliveries(feed) => return feed.next(),
         }?;
         self.live |= matches!(&next, Some(Element { body: ElementBody::Live(_), .. }));
         Ok(next)
     }
 
-    /// True once the subscriber was sent the `Live` marker, which says that it has caught up. From then on, the event
-    /// for a change is sent before the reply to the request that made the change.
+    /// True once the feed has sent the `Live` marker, which tells the subscriber that it has caught up. After `Live`, a
+    /// subscriber that makes a change receives the change's event before the reply to its request.
     pub fn is_live(&self) -> bool {
         self.live
     }
@@ -183,8 +186,8 @@ impl Feed {
         }
     }
 
-    /// True while the feed reads a document from storage, or waits to do so. [`Feed::next`] then returns nothing,
-    /// although published events may still be undelivered.
+    /// True while the feed reads a document from storage, or waits for a permit to read one. During that time,
+    /// [`Feed::next`] may return nothing although the subscriber is still missing events.
     pub fn is_behind(&self) -> bool {
         match &self.kind {
             Kind::Document(feed) => feed.is_behind(),
@@ -201,8 +204,8 @@ impl Feed {
         if let Kind::Deliveries(feed) = self.kind { Some(feed) } else { None }
     }
 
-    /// Lets a queue consumer hold `events` more deliveries at once. Other kinds of feed ignore this, because they are
-    /// limited only by how fast the client reads the stream.
+    /// Lets a queue consumer hold `events` more unacknowledged deliveries at once. Other kinds of subscription ignore
+    /// the call, because only the client's reading speed limits them.
     pub fn credit(&self, events: u32) {
         if let Kind::Deliveries(feed) = &self.kind {
             feed.widen(events);

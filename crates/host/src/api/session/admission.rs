@@ -64,7 +64,7 @@ impl Session {
     /// Validates a frame's request. An error becomes the frame's reply and does not end the stream.
     pub(super) async fn admit(&mut self, sequence: Sequence, body: Asked) -> Result<Admitted<Body>, Fault> {
         self.ctx.frame = Some(Frame { session: self.at.session, sequence, is_repeated: sequence <= self.at.sent });
-        // All frames of a stream share one set of gRPC headers, so the trace context comes from the first item.
+        // A frame has no gRPC headers of its own, so take the trace context from the headers of the first queue item.
         let span = match &body {
             Asked::SendItems(request) => {
                 request.items.first().map(|item| trace::host_call_span(SEND_ITEMS, &item.headers))
@@ -76,8 +76,9 @@ impl Session {
         Ok(admitted)
     }
 
-    /// Validates a send whose items have no options; the caller has already checked its limits. Most sends target the
-    /// same queue as the previous send. The queue name is then not parsed or authorized again.
+    /// Validates a request to send queue items that have no options. The caller has already checked the request's
+    /// limits. Most requests name the same queue as the previous request, so the session caches the last queue name
+    /// that it parsed and authorized.
     pub(super) fn admit_send_without_options(&mut self, send: SendWithoutOptions) -> Result<Admitted<Body>, Fault> {
         let SendWithoutOptions { parent, items, create } = send;
         let queue = match &self.sent_to {
@@ -96,8 +97,8 @@ impl Session {
         write(operation, |_, outcome| queues::sent(outcome).map(Body::SendItems))
     }
 
-    /// Returns the subject of a subscription. `number` is the client's subscription number. `is_resumed` is true if an
-    /// earlier connection had the subscription.
+    /// Returns the kind of events that a Subscribe request asks for. `number` is the client's subscription number.
+    /// `is_resumed` is true if an earlier connection of the session had the subscription.
     pub(super) fn subject(&self, number: u64, request: v1::Subscribe, is_resumed: bool) -> Result<Subject, Fault> {
         let resource = request.resource.parse::<SubscribedResource>()?;
         self.ctx.check_room(resource.room())?;
@@ -120,8 +121,8 @@ impl Session {
             },
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
-                // The default consumer name contains the subscription number. The client keeps that number when it
-                // resumes the session, so the name stays the same.
+                // The default consumer name contains the subscription number. A client that resumes its session keeps
+                // its subscription numbers, so the consumer name does not change.
                 let unnamed = || {
                     default_consumer_name(
                         &self.ctx.claims.participant,
@@ -138,8 +139,8 @@ impl Session {
         })
     }
 
-    /// Delays a read's reply until subscribers have been notified of everything that the read may have seen. Does
-    /// nothing if the session has no subscriptions.
+    /// Delays the reply to a read until the events of all changes that the read may have seen are published. The
+    /// session can then send those events before the reply. Adds no delay if the session has no subscriptions.
     pub(super) fn read_then_wait_for_events(&self, read: ReadFuture) -> ReadFuture {
         if self.subscriptions.is_empty() {
             return read;

@@ -1,7 +1,8 @@
 //! Performs the session handshake, from the Hello frame to the Welcome frame.
 //!
-//! A new session needs no command; its first durable frame creates its record. Resuming a session commits a command
-//! before Welcome is sent, because the resume fences all older streams of the session.
+//! Starting a new session writes nothing to the Raft log. The session's stored record is created by the session's first
+//! write. Resuming a session commits a command before the host sends Welcome. That command fences all older streams of
+//! the session.
 
 use conclave_auth::ResumeToken;
 use conclave_proto::limits::limits;
@@ -59,8 +60,8 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Resumes a session. If the room does not know the session, starts a new one instead, provided that the client loses
-/// no state by that.
+/// Resumes a session. If the room does not know the session, this function starts a new session instead, unless the
+/// client would lose state.
 async fn resume(
     leading: &LeaderState,
     secrets: &Secrets,

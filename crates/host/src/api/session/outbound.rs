@@ -1,8 +1,8 @@
 //! The outgoing half of a session stream: a bounded queue of frames, followed by the final status.
 //!
-//! The status has its own channel, so a stream can end even if its client does not read. Each event frame holds a
-//! permit until the stream takes the frame. A client that does not read therefore buffers at most [`EVENT_FRAMES`]
-//! event frames, and its replies still fit in the queue.
+//! The final status bypasses the queue, so the host can end a stream even if the queue is full. Each queued frame of
+//! events holds one of [`EVENT_FRAMES`] semaphore permits until the frame leaves the queue. Events therefore never fill
+//! the whole queue, and space remains for replies even if the client does not read.
 
 use std::sync::Arc;
 
@@ -52,7 +52,8 @@ pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Statu
     let end = stream::once(last_word).filter_map(|last: Result<Option<Status>, _>| async {
         match last {
             Ok(status) => status.map(Err),
-            // The session task was dropped before it finished; this must not look like a clean end of stream.
+            // The session's task was dropped before it finished. Return an error, so that the client does not see a
+            // clean end of stream.
             Err(_) => Some(Err(Fault::no_leader().into())),
         }
     });
@@ -92,7 +93,8 @@ impl Outbound {
         self.places.clone().try_acquire_owned().ok()
     }
 
-    /// Waits for a permit for an event frame. Cancel-safe.
+    /// Waits until the outgoing queue has space for a frame of events, and returns a permit for that space.
+    /// Cancel-safe.
     pub async fn place(&self) -> Option<EventPermit> {
         self.places.clone().acquire_owned().await.ok()
     }

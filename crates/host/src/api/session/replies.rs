@@ -23,7 +23,7 @@ pub type OpeningFuture = Pin<Box<dyn Future<Output = (Sequence, Opened)> + Send>
 pub type ReadFuture = Pin<Box<dyn Future<Output = Result<Body, Fault>> + Send>>;
 
 enum PendingReply {
-    /// Frames that were queued together.
+    /// Write frames whose commands were proposed as one batch.
     Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)> },
     /// A read. It starts after all earlier frames are answered, so it sees the session's own writes.
     Read { sequence: Sequence, read: ReadFuture },
@@ -36,8 +36,8 @@ enum PendingReply {
 /// Answers to frames, ready to be sent.
 pub type Answers = Vec<(Sequence, Result<Answer, Fault>)>;
 
-/// The answer to one frame. A write's outcome is converted to a reply only when it is sent, because some replies need a
-/// read first.
+/// The answer to one frame. A write's outcome becomes a reply only just before the reply is sent, because building some
+/// replies needs a read from storage.
 pub enum Answer {
     Outcome(Reply<Body>, Outcome),
     Body(Body),
@@ -123,8 +123,8 @@ impl PendingReplies {
     }
 }
 
-/// Converts a command's outcome into the reply to its frame. The inner error refuses only this frame. The outer error
-/// refuses the whole session and ends the stream.
+/// Converts a command's outcome into the reply to the command's frame. An error in the inner `Result` fails only this
+/// frame. An error in the outer `Result` ends the session's stream.
 pub fn reply(ctx: &Context, reply: Reply<Body>, outcome: Outcome) -> Result<Result<Body, Fault>, Fault> {
     match outcome {
         Outcome::Refused(refusal @ (Refusal::Superseded | Refusal::SessionForeign | Refusal::SessionExpired)) => {

@@ -13,7 +13,8 @@ use crate::events::feed::Element;
 use crate::faults::{self, Fault};
 
 impl Session {
-    /// Sends one element of the next subscription in round-robin order, if an event permit is free.
+    /// Sends one batch of events or one marker, if the outgoing queue has space for events. The subscriptions take
+    /// turns.
     pub(super) async fn send_next_event(&mut self) -> Result<bool, End> {
         if !self.subscriptions.is_pending() {
             return Ok(false);
@@ -24,13 +25,15 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends all events up to `revision` for subscriptions that have caught up, here or on the session's previous host.
+    /// Sends all events up to `revision` for the subscriptions that have caught up, on this host or on the session's
+    /// previous host.
     ///
-    /// This cannot deadlock with the session's other work:
+    /// This function cannot deadlock with the session's other work:
     ///
-    /// - Feeds depend only on the shard and its storage, and the events up to a reply's revision are already stored.
-    /// - A feed may wait for a permit to send a large document. The permit is held by another feed of this session,
-    ///   which this function also polls.
+    /// - A subscription needs only the shard and its storage, and the events up to a reply's revision are already
+    ///   stored.
+    /// - A subscription may wait for a permit to send a large document. Another subscription of the same session holds
+    ///   that permit, and this function polls both.
     ///
     /// A client that does not read delays only its own replies, and only until its stream ends.
     pub(super) async fn send_events_upto(&mut self, revision: u64) -> Result<(), End> {
@@ -45,8 +48,8 @@ impl Session {
             if !self.subscriptions.is_behind(revision) {
                 return Ok(());
             }
-            // Some subscription has not yet loaded its events up to `revision`. It is still opening, reading a
-            // document, or waiting until another document has been sent.
+            // A subscription has not yet loaded its events up to `revision`. That subscription is still opening, is
+            // reading a document, or waits until another document has been sent.
             match self.subscriptions.next() {
                 Some((number, next)) => {
                     let place = self.place().await?;
@@ -57,7 +60,8 @@ impl Session {
         }
     }
 
-    /// Waits until a feed may have data, or until a resumed subscription has opened or failed to open.
+    /// Waits until a subscription may have new events, or until a resumed subscription has finished opening or has
+    /// failed.
     async fn wait_for_feeds(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {
@@ -71,8 +75,8 @@ impl Session {
         match self.termination.unless_terminated(fed).await?? {
             Some(opened) => self.reopened(opened).await,
             None => {
-                // Record the notification, so that feeds are polled again later. It may have come from a feed that the
-                // caller is not waiting for.
+                // Record the notification, so that all subscriptions are polled again later. The notification may have
+                // come from a subscription that the caller is not waiting for.
                 self.subscriptions.woken();
                 Ok(())
             }
@@ -91,8 +95,8 @@ impl Session {
         }
     }
 
-    /// Notifies the client that a subscription has ended or, for number 0, that its participant could not be
-    /// re-attached.
+    /// Tells the client that subscription `number` has ended with an error. Number 0 instead means that the session's
+    /// participant could not rejoin the room after the session resumed.
     pub(super) async fn send_subscription_end(&mut self, number: u64, fault: Fault) -> Result<(), End> {
         if faults::ends_stream(&fault) {
             return Err(fault.into());
@@ -117,8 +121,8 @@ impl Session {
         self.sent(sent).await
     }
 
-    /// Completes a send, waiting for capacity if the queue was full. A client that does not read blocks its session,
-    /// but the host can still end the stream.
+    /// Finishes an attempt to queue a frame. If the queue was full, waits for space. A client that does not read blocks
+    /// its session here, but the host can still end the stream.
     async fn sent(&mut self, sent: Result<(), SendFailure>) -> Result<(), End> {
         match sent {
             Ok(()) => Ok(()),
@@ -134,8 +138,8 @@ impl Session {
         let place = async {
             tokio::select! {
                 biased;
-                // Stop waiting if the client is gone. Permits are released when the client reads queued frames, which
-                // will never happen now.
+                // Stop waiting if the client has disconnected. A permit is released only when the client reads a queued
+                // frame, so the wait would never end.
                 () = outbound.closed() => None,
                 place = outbound.place() => place,
             }

@@ -1,12 +1,14 @@
-//! Tracks a session's subscriptions: event feeds that share the stream, each identified by a number chosen by the
-//! client.
+//! Tracks a session's subscriptions. All subscriptions share the session's stream, and the client chooses a number for
+//! each.
 //!
-//! Feeds are polled round-robin, one batch each, so that a busy feed does not starve the others. A number is reserved
-//! from the Subscribe frame until its feed ends, fails to open, or is unsubscribed.
+//! The subscriptions take turns sending one batch each, so that a busy subscription does not starve the others. The
+//! Subscribe frame reserves the subscription's number. The number is free again when the subscription ends, fails to
+//! open, or is unsubscribed.
 //!
-//! A reply is held back until the subscriptions have sent their events up to the reply's revision. A new subscription
-//! holds back replies only once it has caught up. A resumed subscription does so even while it is still opening. The
-//! order of events and replies is thus kept across a change of hosts, which the client sees only as a pause.
+//! The host delays a reply until the subscriptions have sent their events up to the reply's revision. A new
+//! subscription delays replies only once it has caught up. A resumed subscription delays replies even while it is still
+//! opening. Events and replies therefore keep their order when the session moves to another host. The client notices
+//! only a pause.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -20,7 +22,8 @@ use crate::events::feed::{DocumentPermits, Element, ElementBody, Feed};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
-/// A subscription's number with its next element, or with the error that ended it.
+/// A subscription's number, paired with its next batch of events or marker, or with the error that ended the
+/// subscription.
 pub type Next = (u64, Result<Element, Fault>);
 
 #[derive(Default)]
@@ -29,11 +32,11 @@ pub struct Subscriptions {
     /// Notified when a feed may have an element to send.
     pub wake: Arc<Notify>,
     pub turns: DocumentPermits,
-    /// True if a feed may have an element to send.
+    /// True if any subscription may have events or a marker to send.
     pending: bool,
     /// Number of the subscription served last, for round-robin order.
     last: u64,
-    /// Next unique id. Ids distinguish subscriptions that reuse the same number.
+    /// Id for the next subscription. A client may reuse a subscription number, but ids are never reused.
     next_id: u64,
 }
 
@@ -43,13 +46,13 @@ struct Subscription {
     feed: Option<Feed>,
     /// Flow-control credit received while the feed was being opened.
     credit: u32,
-    /// True if the subscription was live on an earlier stream.
+    /// True if the subscription had already caught up on an earlier stream of the session.
     is_resumed: bool,
     /// Revision up to which events have been taken from the feed for sending.
     cursor: u64,
 }
 
-/// A reserved subscription number.
+/// A client-chosen subscription number that is reserved while the subscription is being opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reserved {
     pub number: u64,
@@ -93,7 +96,8 @@ impl Subscriptions {
         Ok(Reserved { number, id })
     }
 
-    /// Starts a subscription with its opened feed. Does nothing if the client has unsubscribed meanwhile.
+    /// Starts a subscription whose event reader (`feed`) has finished opening. Does nothing if the client unsubscribed
+    /// while the feed was opening.
     pub fn begin(&mut self, reserved: Reserved, feed: Feed) {
         let subscription = self.by_number.get_mut(&reserved.number);
         if let Some(subscription) = subscription.filter(|subscription| subscription.id == reserved.id) {
@@ -119,8 +123,8 @@ impl Subscriptions {
 
     pub fn end(&mut self, number: u64) {
         self.by_number.remove(&number);
-        // Poll the remaining feeds again. The removed feed may have held a permit to load a document, for which another
-        // feed is waiting.
+        // Poll the remaining subscriptions again. The removed subscription may have held a permit to load a document,
+        // and another subscription may be waiting for that permit.
         self.pending = true;
     }
 
@@ -138,26 +142,26 @@ impl Subscriptions {
         self.pending
     }
 
-    /// Records that a feed has signalled new data.
+    /// Records that a subscription has signalled new events.
     pub fn woken(&mut self) {
         self.pending = true;
     }
 
-    /// Returns the next available element, visiting subscriptions round-robin.
+    /// Returns the next batch of events or marker that any subscription has ready. The subscriptions take turns.
     pub fn next(&mut self) -> Option<Next> {
         let next = self.next_element_matching(|_| true);
         self.pending = next.is_some();
         next
     }
 
-    /// Returns the next element that must be sent before a reply with revision `upto`. It comes from a caught-up or
-    /// resumed subscription that has not reached that revision.
+    /// Returns the next batch of events or marker that the client must receive before a reply with revision `upto`.
+    /// Only subscriptions that have caught up or were resumed can delay a reply.
     pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
         self.next_element_matching(|subscription| subscription.blocks_reply_at(upto))
     }
 
-    /// True if a reply with revision `upto` must keep waiting: a caught-up or resumed subscription may have events up
-    /// to that revision that it has not loaded yet.
+    /// True if a reply with revision `upto` must keep waiting, because a subscription is still loading events that may
+    /// come before the reply. Only subscriptions that have caught up or were resumed count.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
             subscription.blocks_reply_at(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
@@ -200,7 +204,7 @@ impl Subscription {
     }
 }
 
-/// Converts a feed element into a frame body.
+/// Converts a subscription's batch of events or marker into a frame body.
 pub fn body(element: ElementBody) -> Body {
     match element {
         ElementBody::Events(batch) => Body::EventBatch(batch),

@@ -1,5 +1,5 @@
-//! Enforces a session's flow-control window: sequence numbers must increase, and unacknowledged durable frames are
-//! limited.
+//! Enforces a session's flow control. The sequence numbers of frames must increase, and only a limited number of
+//! durable frames (writes) may be unacknowledged.
 
 use std::collections::VecDeque;
 
@@ -42,12 +42,14 @@ impl Window {
         }
     }
 
-    /// Adds a durable frame to the window, or fails if that would exceed the frame or byte limit.
+    /// Counts a durable frame (a write) as unacknowledged. Fails if the session would exceed its limit of
+    /// unacknowledged frames or bytes.
     pub fn open(&mut self, sequence: Sequence, bytes: usize) -> Result<(), Fault> {
         if self.open.len() >= MAX_UNACKNOWLEDGED_FRAMES {
             return Err(Fault::window_exceeded());
         }
-        // The byte limit does not apply to an empty window, so that a single frame of maximum size is always accepted.
+        // The byte limit does not apply while no other frame is unacknowledged, so that a single frame of maximum size
+        // is always accepted.
         if !self.open.is_empty() && self.open_bytes + bytes > MAX_UNACKNOWLEDGED_BYTES {
             return Err(Fault::window_exceeded());
         }

@@ -1,15 +1,16 @@
-//! Stores the latest awareness of each source in each document. Does no I/O: the caller passes the time and publishes
-//! the results.
+//! Stores the latest awareness of each source (a sender, such as one editor window) in each document. This module does
+//! no I/O: the caller passes in the time and publishes the results.
 //!
-//! The sources per document, the total sources and the total bytes are limited. At a limit, the least recently updated
-//! source is evicted as if it had expired: its viewers are notified, and its next awareness adds it again.
+//! There are limits on the sources per document, on all sources, and on the total bytes. At a limit, the least recently
+//! updated source is evicted. The document's subscribers see the eviction as an expiry. An evicted source is added
+//! again when it next sends awareness.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use conclave_types::limits::{AWARENESS_EXPIRY_MS, MAX_AWARENESS_BYTES};
 use conclave_types::{DocumentNumber, RoomUid, SessionId, Timestamp};
 
-/// Maximum number of awareness sources per document; equals the participant limit of a room.
+/// Maximum number of awareness senders per document. The value equals the maximum number of participants in a room.
 pub const MAX_SOURCES_PER_DOCUMENT: usize = 1_000;
 /// Maximum number of awareness sources across all documents of a shard.
 pub const MAX_SOURCES: usize = 10_000;
@@ -31,7 +32,7 @@ struct Shown<T> {
     bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
-    /// Time of the next check whether this source's awareness has expired, as recorded in `expiry_checks`.
+    /// Time at which this awareness is next checked for expiry. `expiry_checks` holds the same time.
     check_at: Timestamp,
 }
 
@@ -41,8 +42,8 @@ pub struct Sources<T> {
     documents: HashMap<Document, BTreeMap<u64, Shown<T>>>,
     /// The documents in which each session has awareness.
     sessions: HashMap<SessionId, BTreeSet<Document>>,
-    /// Time of each source's next expiry check. A newer payload does not move the check. Instead, a check that finds
-    /// the source unexpired schedules a new check.
+    /// Time at which each sender's awareness is next checked for expiry. A newer payload does not postpone the check.
+    /// If the check finds that the awareness was renewed, it schedules another check.
     expiry_checks: BTreeSet<(Timestamp, Source)>,
     /// Total bytes of all stored payloads.
     bytes: usize,
@@ -85,7 +86,8 @@ impl<T> Sources<T> {
             }
         }
         while self.expiry_checks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
-            // Evict the source with the earliest expiry check, which is approximately the least recently updated one.
+            // Evict the sender whose expiry check is due first. That sender is approximately the least recently updated
+            // one.
             let oldest = self.expiry_checks.iter().map(|(_, other)| *other).find(|other| *other != source);
             let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
             gone.push(hidden);
@@ -93,7 +95,7 @@ impl<T> Sources<T> {
         gone
     }
 
-    /// Removes a source and returns its awareness, if it had any.
+    /// Removes a sender of awareness. Returns the sender's latest awareness, if one was stored.
     pub fn hide(&mut self, source: Source) -> Option<(Source, T)> {
         let of_document = self.documents.get_mut(&source.document)?;
         let Shown { value, bytes, session, check_at, .. } = of_document.remove(&source.number)?;
@@ -148,7 +150,8 @@ impl<T> Sources<T> {
         None
     }
 
-    /// Returns the time at which the next source may expire, when [`Sources::expire_one`] should be called.
+    /// Returns the earliest time at which a stored awareness may expire. The caller should call [`Sources::expire_one`]
+    /// at that time.
     pub fn next(&self) -> Option<Timestamp> {
         self.expiry_checks.first().map(|(check_at, _)| *check_at)
     }

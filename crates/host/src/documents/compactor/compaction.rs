@@ -1,4 +1,5 @@
-//! Compacts one document: merges its recent updates into its base, the single update that holds all earlier content.
+//! Compacts one document: merges its recent updates into its compacted state, a single Yjs update that holds all
+//! earlier content.
 
 use std::sync::Arc;
 
@@ -16,17 +17,17 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Size of the uncompacted updates at which a document is compacted. If half the size of the already compacted state is
-/// larger, that is the threshold instead. A large document is thus rewritten only when a third of it is new.
+/// A document is compacted once its uncompacted updates exceed both this size and half the size of its compacted state.
+/// The second condition means that a large document is rewritten only when a third of its bytes are new.
 const TAIL_BYTES: u64 = 64 << 10;
-/// Number of uncompacted updates at which a document is compacted, however small they are. Each update costs a reader
-/// one merge.
+/// A document is compacted once it has more than this number of uncompacted updates, however small they are. A reader
+/// must merge each uncompacted update separately.
 const TAIL_UPDATES: u64 = 4_096;
 
 /// Result of a document compaction.
 pub enum Compacted {
     Swapped,
-    /// The result was discarded, because the document was deleted or its compacted state changed during the merge.
+    /// The compaction was abandoned, because the document was deleted or its compacted state changed during the merge.
     Overtaken,
 }
 
@@ -43,8 +44,9 @@ pub enum CompactError {
     Write(LocalWriteError),
 }
 
-/// Returns the document's update count if it needs compaction. A document near its size limit needs it after every
-/// update. Compaction frees the space of deleted content, without which further updates would be refused.
+/// Returns the document's update count if the document needs compaction. A document near its size limit needs
+/// compaction after every update. Compaction frees the space of deleted content, so that the document can accept
+/// further updates.
 pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, conclave_room::TableError> {
     let (tables, group) = (shard.tables(), shard.group_id());
     let Some(view) = read::document_by_number(&tables, group, room, document)? else { return Ok(None) };

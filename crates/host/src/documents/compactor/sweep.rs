@@ -9,11 +9,12 @@ use conclave_storage::{EngineError, Family};
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Maximum number of documents scanned and keys removed per step. A step delays the applying of log entries by less
-/// than a millisecond.
+/// Maximum number of documents that one step scans, and of keys that it removes. Log entries cannot be applied during a
+/// step, which takes less than a millisecond.
 const STEP: usize = 64;
 
-/// Scans all documents of the shard once. If cancelled, the next sweep does the remaining work.
+/// Scans all documents of the shard once and removes leftover data. If the scan is cancelled, the next scan does the
+/// remaining work.
 pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
     let mut after: Option<SweepCursor> = None;
     loop {

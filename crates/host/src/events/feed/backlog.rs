@@ -1,6 +1,7 @@
-//! Buffers events read from storage until they are sent to a subscriber, in revision order.
+//! Buffers the events that were read from storage until they are sent to a subscriber, in revision order.
 //!
-//! Updates are buffered in their stored form and encoded when they are taken; large ones are split into parts.
+//! A document update stays in its stored form until it leaves the buffer, and is encoded only at that point. Large
+//! updates are split into parts.
 
 use std::collections::VecDeque;
 
@@ -29,8 +30,8 @@ pub struct Backlog {
     items: VecDeque<Item>,
     /// Total bytes of the buffered events.
     bytes: usize,
-    /// Number of parts of the first buffered update that were already removed for sending. Only large updates have
-    /// parts.
+    /// A large update is sent in parts. This is the number of parts of the first buffered update that were already
+    /// handed out for sending.
     parts: u32,
 }
 
@@ -60,8 +61,8 @@ impl Backlog {
         self.push(Item::Update(update));
     }
 
-    /// Queues a gap marker, which tells the subscriber that events between `revision` and the next queued event were
-    /// lost.
+    /// Queues a gap marker at position `revision`. The marker tells the subscriber that it has missed events that are
+    /// no longer stored.
     pub fn push_gap(&mut self, revision: Revision, gap: v1::Gap) {
         self.push(Item::Gap(revision, gap));
     }
@@ -81,7 +82,7 @@ impl Backlog {
     }
 
     /// Returns the revision just before the first buffered event, or `None` if nothing is buffered. All events up to
-    /// that revision have been removed for sending.
+    /// the returned revision have already left the buffer.
     pub fn revision_before_first_item(&self) -> Option<Revision> {
         self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
     }

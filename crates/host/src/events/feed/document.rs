@@ -41,9 +41,10 @@ pub struct DocumentFeed {
     turns: DocumentPermits,
     /// The document's path at the last read from storage.
     path: DocumentPath,
-    /// The subscriber's initial state; used until the first sync has been sent completely.
+    /// The state vector or revision that the subscriber gave when it subscribed. Used until the subscriber has been
+    /// sent everything that it was missing.
     first: ClientState,
-    /// Position of the feed; meaningful only after the initially missing content was sent.
+    /// Position up to which the subscriber has the document's updates. Valid only after the first sync has been sent.
     cursor: Cursor,
     joined_once: bool,
     said_live: bool,
@@ -59,8 +60,8 @@ enum Phase {
 }
 
 impl DocumentFeed {
-    /// Finds or creates the document. Subscribes to its live events before storage is read, so that no event falls
-    /// between the two.
+    /// Finds or creates the document. The feed subscribes to the document's live events before it reads from storage,
+    /// so that it misses no event published in between.
     pub async fn open(
         at: FeedContext,
         path: DocumentPath,
@@ -157,7 +158,7 @@ impl DocumentFeed {
                 done = join => Some(done),
             };
             match done {
-                // Ignore the error: a dropped feed does not need the result.
+                // Ignore a send error, which only means that the subscription has ended and no longer needs the result.
                 Some(done) => drop(tell.send(done)),
                 None => drop(tell),
             }
@@ -171,8 +172,9 @@ impl DocumentFeed {
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
         self.path = view.ok_or_else(|| self.gone())?.path;
-        // Decide whether to send the updates that the subscriber's own session pushed. A subscriber that resumes from a
-        // revision still has them. A subscriber that sends a state vector may have lost them, so it gets them too.
+        // Decide whether to send back the updates that the subscriber's own session pushed. A subscriber that resumes
+        // from a revision still has its own updates. A subscriber that sends a state vector may have lost its own
+        // updates, so the feed includes them.
         let by_vector = !self.joined_once && matches!(self.first, ClientState::Vector(_));
         let mut backlog = Backlog::default();
         for MissingUpdate { revision, time, participant, session, update, state } in updates {
@@ -190,8 +192,8 @@ impl DocumentFeed {
         Ok(Phase::Sending { backlog, revision, vector, _turn: turn })
     }
 
-    /// Returns the next batch of the updates that were read from storage. The feed's cursor advances only after all of
-    /// them were sent.
+    /// Returns the next batch of the updates that were read from storage. The feed's cursor advances only after the
+    /// last batch has been sent.
     fn send(
         &mut self,
         mut backlog: Backlog,
@@ -241,8 +243,8 @@ impl DocumentFeed {
             match self.listening.take(ELEMENT_BYTES, |_| true, &mut taken) {
                 Taken::Nothing => return Ok(Followed::Nothing),
                 Taken::Ended => return Err(self.ended()),
-                // The feed fell behind. It reads the missed updates from storage. Missed awareness events are lost,
-                // because they are not stored.
+                // The in-memory buffer evicted events before this feed read them. The feed reads the missed updates
+                // from storage. Missed awareness events are lost, because awareness is not stored.
                 Taken::Behind { dropped } => {
                     let gap = (dropped > 0).then(|| Element::dropped(self.cursor.sent(), dropped));
                     return Ok(Followed::Behind(gap));
@@ -270,11 +272,11 @@ impl DocumentFeed {
     }
 }
 
-/// Refuses a subscriber that holds a copy of a document that was deleted or renamed from this path. This prevents two
-/// mistakes:
+/// Refuses a subscriber that holds a copy of a document that was deleted or renamed away from this path. The refusal
+/// prevents two mistakes:
 ///
-/// - A reconnecting editor would recreate the deleted document, or put its text into a new one.
-/// - A resuming client would mix a new document with its old copy.
+/// - A reconnecting editor would recreate the deleted document, or put the old text into a new document at the path.
+/// - A resuming client would merge the updates of a new document into its copy of the old document.
 async fn refuse_copy_of_deleted_or_renamed_document(
     at: &FeedContext,
     path: &DocumentPath,
@@ -284,8 +286,8 @@ async fn refuse_copy_of_deleted_or_renamed_document(
     if !has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
         return Ok(());
     }
-    // Confirm leadership and check again before refusing. A deposed leader may have outdated state, and a wrong refusal
-    // would make the editor discard its copy.
+    // Confirm leadership and check again before refusing. A deposed leader may have outdated state. A wrong refusal
+    // would make the editor discard its copy of the document.
     at.shard.read_barrier().await?;
     if has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
         Err(Fault::copy_of_deleted_document(path.as_str()))
@@ -315,7 +317,7 @@ fn has_copy_of_deleted_or_renamed_document(
 enum Followed {
     Nothing,
     Element(Element),
-    /// Events left the in-memory buffer before the feed read them. Contains a gap marker if awareness events were among
-    /// them.
+    /// The in-memory buffer evicted events before this feed read them. If the evicted events included awareness, the
+    /// variant holds a gap marker for the subscriber.
     Behind(Option<Element>),
 }

@@ -1,4 +1,5 @@
-//! Defines the elements that a feed returns and the cursor that tracks its position.
+//! Defines the elements (batches of events, and markers) that a subscription delivers, and the cursor that tracks the
+//! subscription's position.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ pub const ELEMENT_EVENTS: usize = 256;
 /// One unit that a feed sends to its subscriber: a batch of events or a marker.
 #[derive(Debug)]
 pub struct Element {
-    /// Revision up to which the subscriber has all events once it receives this element; 0 if there is no such revision
-    /// yet.
+    /// Revision from which the subscriber can resume after it receives this element. The subscriber has all events up
+    /// to this revision. 0 if the feed cannot name a revision yet.
     pub revision: u64,
     pub body: ElementBody,
 }
@@ -54,12 +55,13 @@ impl Element {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor {
     sent: Revision,
-    /// Events up to this revision were read from storage. They are skipped if they arrive again as live events.
+    /// Events up to this revision were read from storage. If one of these events arrives again as a live event, the
+    /// feed skips it.
     pub stored: Revision,
 }
 
 impl Cursor {
-    /// Creates a cursor for a feed that has sent all events up to `revision` from storage.
+    /// Creates a cursor for a subscriber that has been sent all stored events up to `revision`.
     pub(super) fn at(revision: Revision) -> Self {
         Cursor { sent: revision, stored: revision }
     }
@@ -69,8 +71,8 @@ impl Cursor {
         self.sent
     }
 
-    /// Builds a batch from live events and advances the cursor. Skips events that were already read from storage. For
-    /// each revision in `taken`, it must contain all events of that revision.
+    /// Builds a batch from live events and advances the cursor. Skips events that were already read from storage. If
+    /// `taken` contains one event of a revision, `taken` must contain all events of that revision.
     pub(super) fn batch(&mut self, taken: &[Arc<PublishedEvent>]) -> EventBatch {
         let mut batch = EventBatch::default();
         let fresh = |event: &&Arc<PublishedEvent>| event.revision == Revision(0) || event.revision > self.stored;

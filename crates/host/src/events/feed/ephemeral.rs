@@ -1,4 +1,5 @@
-//! Feed of ephemeral messages. They are not stored, so a slow listener loses messages and receives only their count.
+//! Delivers ephemeral messages to one subscriber. Ephemeral messages are not stored. A slow subscriber loses messages
+//! and is told only how many it lost.
 
 use std::sync::Arc;
 

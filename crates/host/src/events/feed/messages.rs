@@ -1,4 +1,5 @@
-//! Feed of a room's durable messages: every message after the cursor, with any gap reported explicitly.
+//! Delivers a room's durable messages to one subscriber. The subscriber gets every message after its starting revision,
+//! and a gap marker for messages that are no longer stored.
 
 use std::sync::Arc;
 
@@ -24,7 +25,8 @@ pub struct MessagesFeed {
 }
 
 impl MessagesFeed {
-    /// Opens the feed. Subscribes to live messages before storage is read, so that no message falls between the two.
+    /// Opens the feed. The feed subscribes to live messages before it reads from storage, so that it misses no message
+    /// posted in between.
     pub fn open(at: FeedContext, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Messages, &wake);
         MessagesFeed { at, listening, cursor: Cursor::at(after), caught_up: false, said_live: false }
@@ -60,16 +62,17 @@ impl MessagesFeed {
         }
     }
 
-    /// Reads the next element from storage. Returns `None` once the feed has caught up.
+    /// Reads the next batch of messages or marker from storage. Returns `None` once the subscriber has caught up.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
-        // Read the revision first, so that the read below sees every message up to it.
+        // Read the room's revision before the messages, so that the message read sees every message up to that
+        // revision.
         let revision = self.at.revision()?;
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let after = self.cursor.sent();
         let stored = read::messages(&tables, group, self.at.room, after, ELEMENT_EVENTS, ELEMENT_BYTES);
         let stored = stored.map_err(broken)?;
-        // Read how far the log was trimmed only after reading the messages. Any message that was trimmed before that
-        // read is then reported as a gap.
+        // Check how far old messages were deleted only after reading the messages. In this order, a message that is
+        // deleted concurrently is either read or reported as a gap.
         let trimmed_to = read::message_log(&tables, group, self.at.room).map_err(broken)?.trimmed_to;
         if after < trimmed_to {
             self.cursor = Cursor::at(trimmed_to);
@@ -84,15 +87,16 @@ impl MessagesFeed {
             .filter(|message| !self.at.is_subscribers_session(message.session))
             .for_each(|message| batch.push(&encoded(message)));
         match batch.is_empty() {
-            // Every message that was read came from the subscriber's own session and was filtered out. More may follow.
+            // All messages in this read came from the subscriber's own session, so none is sent. Storage may hold more
+            // messages.
             true if !stored.is_empty() => self.progress_only_element(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
     }
 
-    /// Returns an empty batch that only reports the revision reached. Returning here, instead of reading on, limits the
-    /// work of one call.
+    /// Returns a batch without events, which only tells the subscriber the revision that the feed has reached. The
+    /// empty batch lets the feed pause, so that one call does not read an unbounded number of messages.
     fn progress_only_element(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }

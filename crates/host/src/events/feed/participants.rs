@@ -1,4 +1,5 @@
-//! Feed of a room's attached participants: a snapshot, then changes, and a new snapshot whenever changes were missed.
+//! Tells a subscriber which participants are present in a room. The subscriber first gets the full list, and then each
+//! change. A subscriber that missed changes gets the full list again.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 
 const NO_REVISION: Revision = Revision(0);
-/// Maximum bytes of participants in a snapshot. The rest follow as `Attached` events, so that no frame is too large.
+/// Maximum bytes in the initial list of participants. Participants that do not fit follow as `Attached` events, so that
+/// no frame is too large.
 const SNAPSHOT_BYTES: usize = 256 << 10;
 
 pub struct ParticipantsFeed {
@@ -46,11 +48,12 @@ impl ParticipantsFeed {
     }
 }
 
-/// Produces participant events for every kind of feed that includes them.
+/// Produces the events that say which participants are present in a room. Every subscription that includes participants
+/// uses this type.
 pub struct PresenceEvents {
     listening: ListenerHandle,
     missed: bool,
-    /// `Attached` events for the participants that did not fit in the snapshot.
+    /// `Attached` events still to be sent, for the participants that did not fit in the initial list of participants.
     rest: Vec<EncodedEvent>,
 }
 
@@ -83,8 +86,8 @@ impl PresenceEvents {
         }
     }
 
-    /// Returns a snapshot of the attached participants. Later channel events may repeat changes that it already
-    /// includes, which is harmless.
+    /// Returns the list of the participants that are present now. Later events may repeat a change that the list
+    /// already includes, which is harmless.
     fn snapshot(&mut self, at: &FeedContext) -> EventBatch {
         let mut participants = at.leading.presence.snapshot(at.room, at.listener);
         let mut bytes = 0;
@@ -98,7 +101,7 @@ impl PresenceEvents {
             let change = v1::ParticipantChange { kind, participant: Some(participant) };
             EncodedEvent::of(&v1::Event { kind: Some(Kind::ParticipantChange(change)), ..Default::default() })
         };
-        // Reversed, because events are popped from the end.
+        // Store the remaining participants in reverse order, because they are popped from the end of the vector.
         self.rest = rest.into_iter().rev().map(attached).collect();
         let snapshot = Kind::ParticipantSnapshot(v1::ParticipantSnapshot { participants });
         EventBatch::of(&[v1::Event { kind: Some(snapshot), ..Default::default() }])

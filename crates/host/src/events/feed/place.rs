@@ -1,4 +1,4 @@
-//! The room that a feed reads, and the listener that it reads for.
+//! Defines the context of a subscription: the room that it reads, and the subscriber that receives the events.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 use crate::state::reads::RoomOnLeader;
 
-/// Context of a feed: its shard, room and listener.
+/// The shard and room that a subscription reads, and the subscriber that receives its events.
 #[derive(Clone)]
 pub struct FeedContext {
     pub shard: Arc<Shard>,
@@ -25,8 +25,8 @@ pub struct FeedContext {
 }
 
 impl FeedContext {
-    /// Checks that the room exists and has reached revision `after`. Confirms leadership with a read barrier first,
-    /// because a deposed leader may not know the newest revisions.
+    /// Checks that the room exists and has reached revision `after`. A deposed leader may not know the newest
+    /// revisions, so the check first confirms leadership with a read barrier.
     pub(super) async fn check_cursor(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;

@@ -1,7 +1,8 @@
-//! Feed of all events of a room, in revision order.
+//! Delivers all events of a room to one subscriber, in revision order.
 //!
-//! The feed first reads missed events from storage, in revision order ([`history`]). It then sends the participants and
-//! the `Live` marker. After that it passes on the room's new events, filtered by topics and permissions.
+//! The feed first reads the events that the subscriber missed from storage ([`history`]). Next, the feed sends the
+//! room's participants and the `Live` marker, which says that the subscriber has caught up. From there on, the feed
+//! forwards new events that match the subscriber's topics and permissions.
 
 mod history;
 mod topics;
@@ -49,7 +50,8 @@ impl Phase {
 }
 
 impl RoomFeed {
-    /// Opens the feed. Subscribes to live events before storage is read, so that no event falls between the two.
+    /// Opens the feed. The feed subscribes to live events before it reads from storage, so that it misses no event
+    /// published in between.
     pub fn open(at: FeedContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
@@ -90,8 +92,9 @@ impl RoomFeed {
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
                     let batch = match self.first_rename_to_allowed_path(&taken) {
-                        // A rename made a document visible to this subscriber, which needs the document's content
-                        // before the rename event. Send only the events before the rename, then catch up from storage.
+                        // A rename moved a document to a path that this subscriber may open. The subscriber needs the
+                        // document's content before the rename event. Send only the events before the rename, and read
+                        // the rest from storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])
@@ -106,8 +109,8 @@ impl RoomFeed {
         }
     }
 
-    /// Returns the index of the first event that makes a document visible to the subscriber: a rename from a path that
-    /// it may not open to one that it may.
+    /// Finds the first rename that moves a document from a path that the subscriber may not open to a path that it may
+    /// open. Returns the index of the first event with the revision of that rename.
     fn first_rename_to_allowed_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open(path);
         let place = taken.iter().position(|event| match &event.about {
@@ -121,7 +124,8 @@ impl RoomFeed {
         taken.iter().position(|event| event.revision == revision)
     }
 
-    /// Returns the next element from storage, or `None` if there are no more or this step produced no events.
+    /// Returns the next batch of events or marker from storage. Returns `None` if the subscriber has caught up, or if
+    /// this call found no events to send.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
         let Phase::CatchingUp { history, backlog } = &mut self.phase else { return Ok(None) };
         let reading = match history {

@@ -1,12 +1,20 @@
-//! Reads a room's past events after a given revision from storage.
+//! Reads from storage the events of a room that happened after a given revision.
 //!
-//! Reading ends at the revision that the room had when reading began. Four sources are merged in revision order: the
-//! message log, the changes of document names, the latest state of each queue, and the updates of each document. Each
-//! step reads from one snapshot of the store, so a document compaction cannot happen between reading a document's
-//! metadata and reading its updates. Between steps only positions and a small read-ahead buffer are held.
+//! Reading ends at the revision that the room had when reading began. The reader merges these sources in revision
+//! order:
 //!
-//! Cost: one initial read of each document and queue of the room; then one read per 64 updates of a document, or one
-//! per update if the updates of very many documents are interleaved.
+//! - the room's durable messages;
+//! - the creations, renames and deletions of documents;
+//! - the updates of each document;
+//! - the latest state of each queue;
+//! - the changes of key-value entries.
+//!
+//! Each step reads from one snapshot of the store. A document compaction therefore cannot come between reading a
+//! document's metadata and reading its updates. Between steps, the reader holds only its positions and a small
+//! read-ahead buffer.
+//!
+//! At the start, the reader reads each document and queue of the room once. After the start, it usually needs one read
+//! per 64 updates of a document. If the updates of very many documents are interleaved, it needs one read per update.
 
 mod documents;
 mod entries;
@@ -36,12 +44,13 @@ use documents::Documents;
 use entries::EntryChanges;
 
 pub struct History {
-    /// The room's revision when reading began. Later events are not read.
+    /// The room's revision when the subscriber began to catch up. Events after this revision are not read from storage.
     upto: Revision,
-    /// All events up to this revision were read and buffered for sending.
+    /// All events up to this revision have been read from storage and added to the subscriber's send buffer.
     read_to: Revision,
-    /// Revision up to which the stored changes of document names were trimmed. `None` if the subscriber missed none of
-    /// them, or has already been sent the gap marker.
+    /// Revision up to which the room has discarded its records of created, renamed and deleted documents. The
+    /// subscriber must be told of this gap. `None` if the subscriber missed no discarded record, or has already been
+    /// told.
     forgotten: Option<Revision>,
     messages: Option<Messages>,
     changes: VecDeque<StoredDocumentChange>,
@@ -56,8 +65,8 @@ struct Messages {
     read_to: Revision,
 }
 
-/// The source of the next event. Variant order breaks ties within a revision: a document is created before it is
-/// updated.
+/// The kind of stored record that supplies the next event. Events with the same revision are sent in the order of these
+/// variants. For example, a document's creation comes before the document's first update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum NextSource {
     Change,
@@ -67,7 +76,7 @@ enum NextSource {
     Entry,
 }
 
-/// One consistent state of a room.
+/// A consistent snapshot of the store, for reading one room's stored events.
 struct View<'a> {
     at: &'a FeedContext,
     view: Arc<dyn EngineView>,
@@ -127,7 +136,7 @@ impl History {
         self.read_to >= self.upto
     }
 
-    /// Adds the next events to the send buffer `backlog`, about as many as fit in one batch.
+    /// Adds about one batch of the next stored events to `backlog`, the subscriber's send buffer.
     pub fn read(&mut self, at: &FeedContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         let view = View::of(at);
         if let Some(forgotten) = self.forgotten.take() {
@@ -151,13 +160,14 @@ impl History {
         }
     }
 
-    /// Queues a gap marker for the trimmed events up to revision `to`.
+    /// Queues a gap marker, which tells the subscriber that events up to revision `to` are no longer stored.
     fn report_gap(&self, to: Revision, backlog: &mut Backlog) {
         let gap = v1::Gap { from_revision: self.read_to.0, to_revision: to.0, dropped_count: 0 };
         backlog.push_gap(Revision(self.read_to.0 + 1), gap);
     }
 
-    /// Refills the message buffer if it is empty. Messages that were posted after reading began are not needed.
+    /// Refills the message buffer from storage if the buffer is empty. Stops at the revision that the room had when the
+    /// subscriber began to catch up.
     fn read_messages(&mut self, view: &View<'_>, backlog: &mut Backlog) -> Result<(), Fault> {
         let Some(messages) = self.messages.as_mut().filter(|messages| messages.waiting.is_empty()) else {
             return Ok(());
@@ -176,8 +186,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns the lowest revision at which any source may have its next event, and that source. If the source is a
-    /// document, it may turn out to have no update at that revision.
+    /// Returns the source (messages, a document, and so on) whose next event comes first, with the revision of that
+    /// event. For a document, the revision is only a lower bound.
     fn turn(&self) -> Option<(Revision, NextSource)> {
         let change = self.changes.front().map(|change| (change.revision, NextSource::Change));
         let document = self.documents.next().map(|(revision, document)| (revision, NextSource::Document(document)));

@@ -1,11 +1,13 @@
-//! Merges the updates of all documents into a room's history, in revision order.
+//! Reads the stored updates of all documents in a room, in revision order, for a subscriber that is catching up.
 //!
-//! If updates that the subscriber is missing were already compacted, the document's base (its compacted state) is sent
-//! instead. The base is sent at the revision of its last update, or at the last revision being read if that is earlier.
-//! The subscriber may then receive some of the base's updates again, which is harmless in Yjs.
+//! Updates that the subscriber is missing may already have been compacted. In that case, the subscriber gets the
+//! document's whole compacted state as one event. The event normally has the revision of the newest update in the
+//! compacted state. If catching up ends before that revision, the event has the revision at which catching up ends. The
+//! subscriber may later receive some of the compacted updates again, which is harmless in Yjs.
 //!
-//! A base is read whole and held in memory until its parts are sent. It is at most [`MAX_DOCUMENT_BYTES`]. Only one is
-//! held at a time, because it fills the send buffer, which pauses further reading.
+//! A compacted state is read whole, and stays in memory until all its parts are sent. Its size is at most
+//! [`MAX_DOCUMENT_BYTES`]. A subscriber holds only one compacted state at a time, because reading pauses while the send
+//! buffer is full.
 //!
 //! [`MAX_DOCUMENT_BYTES`]: conclave_types::limits::MAX_DOCUMENT_BYTES
 
@@ -26,13 +28,13 @@ use crate::shard::broken;
 /// Maximum number and bytes of a document's updates that are read ahead at once.
 const AHEAD_UPDATES: usize = 64;
 const AHEAD_BYTES: usize = 32 << 10;
-/// Maximum bytes of updates that are read ahead across all documents. Above it, all read-ahead buffers are dropped, and
-/// their updates are read again later.
+/// Maximum bytes of updates that are read ahead across all documents. Above this limit, the feed drops every document's
+/// read-ahead buffer and later reads the dropped updates again.
 const MAX_AHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
 pub struct Documents {
-    /// The lowest revision at which each document may have an event.
+    /// For each document, the earliest revision at which its next event may be.
     next: BTreeSet<(Revision, DocumentNumber)>,
     known: BTreeMap<DocumentNumber, Document>,
     ahead_bytes: usize,
@@ -40,7 +42,8 @@ pub struct Documents {
 
 pub struct Document {
     path: DocumentPath,
-    /// Earlier paths, each with the revision at which it ended, oldest first.
+    /// Paths that the document had before it was renamed, oldest first. Each path comes with the revision of the
+    /// rename.
     earlier: Vec<(Revision, DocumentPath)>,
     updated: Timestamp,
     /// True if the document's next event is its whole compacted state rather than a single update.
@@ -51,8 +54,9 @@ pub struct Document {
 }
 
 impl Documents {
-    /// Selects the changed documents that the caller may open. If a document was renamed from a path that the caller
-    /// may not open, the caller never received its content. Such a document is read from its beginning.
+    /// Selects the changed documents that the caller may open. A document may have been renamed from a path that the
+    /// caller may not open. The caller has never received the content of that document, so the document is read from
+    /// its beginning.
     pub fn of<'a>(
         claims: &Claims,
         changed: Vec<DocumentView>,
@@ -88,7 +92,7 @@ impl Documents {
         self.next.first().copied()
     }
 
-    /// Removes a document from the set of documents being merged by revision, so that its events can be read.
+    /// Takes a document out of this set, so that the caller can read the document's next events.
     pub fn begin(&mut self, revision: Revision, number: DocumentNumber) -> Option<Document> {
         self.next.remove(&(revision, number));
         let document = self.known.remove(&number)?;
@@ -96,7 +100,8 @@ impl Documents {
         Some(document)
     }
 
-    /// Puts a document back into the set of documents being merged by revision, if it may have more events.
+    /// Returns a document to this set after its events were read. `next` is the revision of its next possible event. If
+    /// `next` is `None`, the document has no more events and is dropped.
     pub fn end(&mut self, document: Document, number: DocumentNumber, next: Option<Revision>) {
         let Some(next) = next else { return };
         self.next.insert((next, number));
@@ -110,9 +115,9 @@ impl Documents {
 }
 
 impl Document {
-    /// Adds the document's events from `revision` up to `upto` to the send buffer. Stops early at `before`, the
-    /// position of the next event that does not belong to this document. Returns the next revision at which the
-    /// document may have an event.
+    /// Adds the document's events from `revision` up to `upto` to the send buffer. `before` is the position of the next
+    /// event from any other source, and reading stops there to keep the revision order. Returns the next revision at
+    /// which the document may have an event.
     pub fn take(
         &mut self,
         view: &View<'_>,
@@ -123,7 +128,7 @@ impl Document {
         if self.ahead.is_empty() {
             let (tables, group, room) = (view.tables(), view.group(), view.at.room);
             if read::document_by_number(&tables, group, room, number).map_err(broken)?.is_none() {
-                // The document was deleted; its deletion event is sent at its own revision.
+                // The document was deleted, so skip its updates. The subscriber gets a separate event for the deletion.
                 return Ok(None);
             }
             let position = Revision(revision.0 - 1);
